@@ -46,6 +46,7 @@ pub struct Settings {
     pub partners: Vec<(ClusterId, String)>,
     /// Whether it advertises a closed port, as a host behind NAT does.
     pub is_behind_nat: bool,
+    pub standby_outage_seconds: u32,
 }
 
 struct Site {
@@ -133,6 +134,7 @@ impl Federation {
                 limits: String::new(),
                 partners: Vec::new(),
                 is_behind_nat: false,
+                standby_outage_seconds: 0,
             },
             cluster,
         });
@@ -184,6 +186,10 @@ impl Federation {
                 Vec::from_iter(settings.root_keys.iter().map(pair))
             )
         };
+        let outage = match settings.standby_outage_seconds {
+            0 => String::new(),
+            seconds => format!("standby_outage_seconds = {seconds}\n"),
+        };
         let entry =
             |(id, lines): &(ClusterId, String)| format!("[[federation.partners]]\nid = \"{id}\"\n{lines}\n");
         let partners = String::from_iter(settings.partners.iter().map(entry));
@@ -196,7 +202,7 @@ impl Federation {
         };
         let text = format!(
             "[federation]\nnetwork = \"{NETWORK}\"\nkey_file = {:?}\nbootstrap = {:?}\nallow = {:?}\ndeny = {:?}\n\
-             {root_keys}private_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
+             {root_keys}{outage}private_networks = {:?}\n[federation.advertise]\nborder = \"{host}:{}\"\nclient_url = \"{}\"\n\
              [federation.limits]\n{}\n{partners}",
             cluster.directory.path().join("federation.key"),
             Vec::from_iter(settings.bootstrap.iter().map(peer)),

@@ -8,9 +8,11 @@ use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tim_catalogue::protocol;
 use tim_core::device::credential::Purpose;
+use tim_node_service::accounts::device_lists;
 use utoipa::ToSchema;
 
 /// An account's named devices.
@@ -43,6 +45,8 @@ pub(super) struct Device {
 }
 
 /// Lists an account's named devices.
+///
+/// An account and its address have one list.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/devices", tag = "sessions",
     operation_id = "listDevices", params(("account" = String, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's devices.", body = Devices), OrProblem))]
@@ -55,25 +59,33 @@ pub(super) async fn list(
     let work = async {
         service.access.require_messenger()?;
         service.accounts.require(&account).await?;
-        let list = service.runtime.databases.device_list(&account).await;
-        Ok((
-            list.map_err(Problem::database)?,
-            service.runtime.look_up(&account).await,
-        ))
+        let list = device_lists::list(&service.runtime, &account).await;
+        let list = list.map_err(Problem::database)?;
+        let holders: BTreeSet<_> = list
+            .iter()
+            .flat_map(|device| &device.classes)
+            .map(|(holder, _)| holder)
+            .collect();
+        let mut online = Vec::new();
+        for holder in holders {
+            let sessions = service.runtime.look_up(holder).await;
+            online.extend(sessions.iter().map(|session| (holder.clone(), session.class)));
+        }
+        Ok((list, online))
     };
-    let (list, sessions) = caller.read("list_devices", work).await?;
-    let devices = list.devices().into_iter().map(|(class, device)| Device {
-        id: device.identity.id.clone(),
-        device_class: device.identity.termtyp.0,
-        resource: device.identity.resource.clone(),
-        last_login_unix_millis: device.changed_ms,
-        online: sessions.iter().any(|session| session.class == class),
-        credential_expires_unix_millis: list
-            .credential_of(class)
-            .and_then(|credential| service.accounts.credentials.credential_expiry_ms(credential)),
-        bot: list
-            .credential_of(class)
-            .is_some_and(|credential| credential.purpose == Purpose::Bot),
+    let (list, online) = caller.read("list_devices", work).await?;
+    let devices = list.into_iter().map(|device| {
+        let credential = device.credential.as_ref();
+        Device {
+            online: device.classes.iter().any(|class| online.contains(class)),
+            id: device.identity.id,
+            device_class: device.identity.termtyp.0,
+            resource: device.identity.resource,
+            last_login_unix_millis: device.login_ms,
+            credential_expires_unix_millis: credential
+                .and_then(|credential| service.accounts.credentials.credential_expiry_ms(credential)),
+            bot: credential.is_some_and(|credential| credential.purpose == Purpose::Bot),
+        }
     });
     Ok(Json(Devices {
         devices: devices.collect(),

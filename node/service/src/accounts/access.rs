@@ -68,7 +68,7 @@ impl Accounts {
         principal: &Principal,
         standby: &Standby,
     ) -> Result<String, Error> {
-        standby_credentials::issue(&self.runtime, &self.grants, principal, standby).await
+        standby_credentials::issue(&self.origins, principal, standby).await
     }
 
     /// [`Self::is_revoked`] for the access of a session, which a later login of its device does not end.

@@ -1,11 +1,13 @@
 //! The result of a proof of identity, which a login then admits.
 
 use super::Verified;
-use super::grants::Proof;
+use super::grants::Basis;
 use super::sign_on::SignedOn;
 use super::token_sessions::Presented;
 use std::collections::BTreeMap;
+use tim_core::device::origin::OwnerLogin;
 use tim_core::id::AccountId;
+use tim_core::proof::Proof;
 use tim_store::SecurityStamp;
 use tim_wire::TimAuth;
 use tokio::time::Instant;
@@ -27,11 +29,15 @@ pub(super) struct Authenticated {
     pub(super) bot_device: Option<String>,
     /// Set if a provider must keep confirming the user.
     pub(super) signed_on: Option<SignedOn>,
+    /// Set for an address's token: the owner's login that has requested it. It is not checked yet.
+    pub(super) origin: Option<OwnerLogin>,
+    /// Set for a guest.
+    pub(super) basis: Option<Basis>,
 }
 
 impl Authenticated {
     /// Takes the domain and `extend` from the login request.
-    pub(super) fn new(account: AccountId, auth: &TimAuth) -> Self {
+    pub(super) fn new(account: AccountId, auth: &TimAuth, proof: Proof) -> Self {
         Self {
             account,
             domain: auth.domain.clone(),
@@ -39,9 +45,11 @@ impl Authenticated {
             stamp: None,
             reread: None,
             token: None,
-            proof: Proof::Token,
+            proof,
             bot_device: None,
             signed_on: None,
+            origin: None,
+            basis: None,
         }
     }
 
@@ -49,8 +57,7 @@ impl Authenticated {
         Self {
             stamp: verified.stamp,
             reread: verified.reread,
-            proof: Proof::Password,
-            ..Self::new(verified.account, auth)
+            ..Self::new(verified.account, auth, Proof::Password)
         }
     }
 }

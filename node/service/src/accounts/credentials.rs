@@ -6,7 +6,7 @@
 use super::addresses::refuse_address;
 use super::callback::Callback;
 use super::features::replicates;
-use super::grants::{Grants, Proof};
+use super::grants::Grants;
 use super::input::CREDENTIAL_BYTES_MAX;
 use super::named_devices::LoginDevice;
 use super::records::Records;
@@ -27,6 +27,7 @@ use tim_core::device::DeviceList;
 use tim_core::device::credential::{Credential, Lookup, Purpose};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_core::proof::Proof;
 use tim_node_runtime::{Runtime, clock, random};
 use tim_store::SecurityStamp;
 use tim_wire::ErrorCode;
@@ -177,7 +178,7 @@ impl Credentials {
         self.records.require(account).await?;
         self.records.introduce(account).await?;
         let named = LoginDevice::bot(&self.runtime, account, device).await?;
-        let class = match named.register(&self.runtime, account, Proof::Token).await {
+        let class = match named.register(&self.runtime, account, Proof::LoginToken).await {
             Err(Error::WrongPassword) => return Err(Error::NoSuchAccount),
             registered => registered?,
         };

@@ -13,3 +13,12 @@ pub(super) fn replicates(runtime: &Runtime) -> bool {
 pub(super) fn stores_sign_ons(runtime: &Runtime) -> bool {
     runtime.databases.store().features().enables(Feature::SignOn)
 }
+
+/// Returns whether the origins of an address's devices, and a guest's confirmation, can be stored.
+pub(super) fn stores_origins(runtime: &Runtime) -> bool {
+    runtime
+        .databases
+        .store()
+        .features()
+        .enables(Feature::DerivedAccess)
+}

@@ -4,7 +4,9 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::device::origin::OwnerLogin;
 use tim_core::id::{AccountId, DeviceClass, SessionId};
+use tim_core::proof::Proof;
 use tim_node_runtime::clock;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::random;
@@ -43,18 +45,21 @@ struct Entry {
     proof: Proof,
     /// The class of the device whose ID the login gave.
     named: Option<DeviceClass>,
+    basis: Option<Box<Basis>>,
 }
 
-/// What a session has authenticated with.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Proof {
-    Password,
-    /// A login token or a JWT.
-    Token,
-    /// A device credential.
-    Credential,
-    /// The credential of a guest's device.
-    Standby,
+/// The access from which the session of an address derives.
+#[derive(Debug, Clone)]
+pub(super) enum Basis {
+    Owner {
+        owner: AccountId,
+        login: OwnerLogin,
+    },
+    /// The recorded login that a guest's credential names, in Unix milliseconds.
+    Standby {
+        class: DeviceClass,
+        login_ms: i64,
+    },
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -92,6 +97,7 @@ impl Grants {
         stamp: SecurityStamp,
         proof: Proof,
         named: Option<DeviceClass>,
+        basis: Option<Basis>,
     ) -> Grant {
         let session = random::session_id();
         let entry = Entry {
@@ -103,6 +109,7 @@ impl Grants {
             token: TokenUse::None,
             proof,
             named,
+            basis: basis.map(Box::new),
         };
         self.entries.lock().insert(session, entry);
         Grant {
@@ -155,6 +162,11 @@ impl Grants {
         entries
             .get(&session)
             .map(|entry| (entry.stamp, entry.proof, entry.named.is_some()))
+    }
+
+    /// Returns the basis of an address's session.
+    pub(super) fn basis(&self, session: SessionId) -> Option<Basis> {
+        self.entries.lock().get(&session)?.basis.as_deref().cloned()
     }
 
     /// Returns the class of a session that has named its device.

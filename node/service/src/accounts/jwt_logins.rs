@@ -13,6 +13,7 @@ use crate::tenants::settings::tenant_of;
 use std::sync::Arc;
 use tim_core::device::sign_on;
 use tim_core::id::AccountId;
+use tim_core::proof::Proof;
 use tim_node_runtime::Runtime;
 use tim_wire::TimAuth;
 
@@ -77,7 +78,7 @@ impl JwtLogins {
         }
         Ok(Some(Authenticated {
             domain: identity.domain,
-            ..Authenticated::new(account, auth)
+            ..Authenticated::new(account, auth, Proof::Jwt)
         }))
     }
 

@@ -2,7 +2,8 @@
 
 use super::authenticated::Authenticated;
 use super::credentials::{BOT_PREFIX, SIGN_ON_PREFIX};
-use super::grants::{Grant, Proof};
+use super::derived_access::DerivedLogin;
+use super::grants::Grant;
 use super::named_devices::LoginDevice;
 use super::requester::Secret;
 use super::{Accounts, Requester, Verified, devices, revocation, stamps, standby_credentials};
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use tim_core::device::credential::Purpose;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_core::proof::Proof;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::token_record::named_device;
@@ -160,7 +162,9 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         token,
         proof,
         bot_device,
-        signed_on,
+        mut signed_on,
+        origin,
+        mut basis,
     } = principal;
     let has_store = LocalStore::is_requested(auth)?;
     let load = async {
@@ -187,14 +191,28 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
     if let Some(token) = &token {
         token.check(&accounts.token_sessions, &device).await?;
     }
+    let derived = if accounts.is_address(&account) && basis.is_none() {
+        DerivedLogin::confirm(accounts, &account, origin, &device).await?
+    } else {
+        None
+    };
     let known_class = device.known_class();
     let logged_in_ms = devices::admit(&accounts.runtime, &account, known_class, device.is_explicit()).await?;
-    let class = device.register(&accounts.runtime, &account, proof).await?;
+    let class = match derived {
+        Some(mut derived) => {
+            signed_on = derived.signed_on.take();
+            let (class, owner) = derived.register(accounts, &device).await?;
+            basis = Some(owner);
+            class
+        }
+        None => device.register(&accounts.runtime, &account, proof).await?,
+    };
     let grant = accounts.grants.grant(
         account.clone(),
         stamp,
         proof,
         device.is_explicit().then_some(class),
+        basis,
     );
     if let Some(signed_on) = signed_on {
         accounts.sign_on.watch.add(grant.session(), signed_on);
@@ -238,10 +256,10 @@ async fn by_credential(
         .await;
     }
     let is_sign_on = token.starts_with(SIGN_ON_PREFIX);
-    let purpose = if is_sign_on {
-        Purpose::SignOn
+    let (purpose, proof) = if is_sign_on {
+        (Purpose::SignOn, Proof::SignOn)
     } else {
-        Purpose::Login
+        (Purpose::Login, Proof::Credential)
     };
     let (holder, stamp, read) = accounts.credentials.verify(purpose, token, requester).await?;
     if named_device(auth) != Some(holder.device.as_str()) {
@@ -262,8 +280,7 @@ async fn by_credential(
         domain: holder.domain,
         stamp: Some(stamp),
         reread: Some(read),
-        proof: Proof::Credential,
-        ..Authenticated::new(holder.account, auth)
+        ..Authenticated::new(holder.account, auth, proof)
     })
 }
 
@@ -286,9 +303,8 @@ async fn by_bot_credential(
         domain: holder.domain,
         stamp: Some(stamp),
         reread: Some(read),
-        proof: Proof::Credential,
         bot_device: Some(holder.device),
-        ..Authenticated::new(holder.account, auth)
+        ..Authenticated::new(holder.account, auth, Proof::Bot)
     })
 }
 

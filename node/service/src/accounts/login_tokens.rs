@@ -1,14 +1,15 @@
 //! The cluster's own login tokens, each of which opens one session.
 
 use super::authenticated::Authenticated;
-use super::grants::Proof;
 use super::records::Records;
 use super::token_sessions::{Presented, TokenSessions};
 use super::users::Users;
 use super::{LoginName, Requester, Verified, stamps};
 use crate::error::Error;
 use std::sync::Arc;
+use tim_core::device::origin::OwnerLogin;
 use tim_core::id::AccountId;
+use tim_core::proof::Proof;
 use tim_node_runtime::databases::token_record::TokenRecord;
 use tim_node_runtime::session::Sender;
 use tim_node_runtime::{Runtime, clock, random};
@@ -41,14 +42,32 @@ impl LoginTokens {
             None => stamps::current_stamp(&self.runtime, &verified.account).await?,
         };
         let stamp = stamp.ok_or(Error::NoSuchAccount)?;
-        let record = TokenRecord::new(Sender::bounded(owner), stamp);
+        self.store(&TokenRecord::new(Sender::bounded(owner), stamp)).await
+    }
+
+    /// Issues a token for an address, which works only while the owner's login does.
+    #[crate::boxed]
+    pub(crate) async fn make_address_token(
+        &self,
+        address: &AccountId,
+        origin: OwnerLogin,
+    ) -> Result<LoginToken, Error> {
+        let stamp = stamps::current_stamp(&self.runtime, address).await?;
+        let mut record = TokenRecord::new(Tid::of(address.as_str()), stamp.ok_or(Error::NoSuchAccount)?);
+        record.state.origin = Some(origin);
+        let (token, _) = self.store(&record).await?;
+        Ok(token)
+    }
+
+    #[crate::boxed]
+    async fn store(&self, record: &TokenRecord) -> Result<(LoginToken, i64), Error> {
         let token = LoginToken::from_random(random::number());
         let lifetime_ms =
             i64::try_from(self.runtime.config.sessions.token_lifetime_seconds * 1_000).unwrap_or(i64::MAX);
         let expires_ms = clock::wall_ms().saturating_add(lifetime_ms);
         self.runtime
             .databases
-            .put_token(token, &record, expires_ms)
+            .put_token(token, record, expires_ms)
             .await?;
         Ok((token, expires_ms))
     }
@@ -105,9 +124,14 @@ impl LoginTokens {
             extend: owner.extend.or_else(|| auth.extend.clone()),
             stamp: Some(current),
             reread: None,
-            proof: Proof::Token,
+            proof: match state.origin {
+                Some(_) => Proof::Address,
+                None => Proof::LoginToken,
+            },
             bot_device: None,
             signed_on: None,
+            origin: state.origin,
+            basis: None,
             // Not claimed yet, so the client can retry after a wrong name, a rate limit or a database outage.
             token: Some(Presented {
                 token,

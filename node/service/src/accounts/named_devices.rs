@@ -1,16 +1,17 @@
 //! Maps a login to its device's class. The rules are in [`tim_core::device`].
 
 use super::devices;
-use super::grants::Proof;
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_catalogue::storage::{DISK_FULL, READ_ONLY};
 use tim_config::Cursors;
 use tim_core::device::{self, Constraints, DeviceList, Identity};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
+use tim_core::proof::Proof;
 use tim_node_runtime::databases::token_record::named_device;
 use tim_node_runtime::{Runtime, clock};
 use tim_wire::TimAuth;
@@ -77,6 +78,18 @@ impl LoginDevice {
         matches!(self, Self::Named { is_explicit, .. } if *is_explicit)
     }
 
+    /// Returns the ID that the client has chosen, with its account's devices before this login.
+    pub(super) fn explicit(&self) -> Option<(&str, &DeviceList)> {
+        match self {
+            Self::Named {
+                identity,
+                list,
+                is_explicit: true,
+            } => Some((&identity.id, list)),
+            Self::Named { .. } | Self::Unnamed(_) => None,
+        }
+    }
+
     pub(super) fn was_removed(&self) -> bool {
         matches!(self, Self::Named { identity, list, .. } if list.was_removed(&identity.id))
     }
@@ -128,7 +141,7 @@ impl LoginDevice {
                 reserved,
                 online,
             };
-            if proof == Proof::Credential && list.class_of(&identity.id).is_none() {
+            if proof.is_stored_with_device() && list.class_of(&identity.id).is_none() {
                 return Err(Error::WrongToken);
             }
             list.register(identity, constraints, now_ms)
@@ -136,7 +149,7 @@ impl LoginDevice {
         };
         let assigned = Box::pin(runtime.databases.change_devices(account, &register)).await;
         if let (Err(report), Some(class)) = (&assigned, self.known_class())
-            && (*report.cause() == READ_ONLY || *report.cause() == DISK_FULL)
+            && is_unwritable(report)
         {
             // A later login updates the device's record.
             return Ok(class);
@@ -156,6 +169,11 @@ impl LoginDevice {
         }
         Ok(assigned.class)
     }
+}
+
+/// Returns whether a database takes no writes, which must not stop the login of a known device.
+pub(super) fn is_unwritable(report: &Report) -> bool {
+    *report.cause() == READ_ONLY || *report.cause() == DISK_FULL
 }
 
 fn invalid_id(field: &str) -> Error {

@@ -9,6 +9,7 @@ use super::grants::Grants;
 use super::jwt::{IssuerAccounts, Issuers};
 use super::jwt_logins::JwtLogins;
 use super::login_tokens::LoginTokens;
+use super::origins::Origins;
 use super::password_cache::PasswordCache;
 use super::passwords::PasswordWorkers;
 use super::profiles::Profiles;
@@ -54,6 +55,7 @@ pub struct Accounts {
     pub(crate) jwt_logins: Arc<JwtLogins>,
     pub(crate) token_sessions: Arc<TokenSessions>,
     pub login_tokens: Arc<LoginTokens>,
+    pub(crate) origins: Arc<Origins>,
     pub(super) find_rates: KeyedLimiter<AccountId>,
 }
 
@@ -187,6 +189,14 @@ impl Accounts {
             records: Arc::clone(&records),
             token_sessions: Arc::clone(&token_sessions),
         });
+        let origins = Arc::new(Origins {
+            runtime: Arc::clone(runtime),
+            users: Arc::clone(&users),
+            grants: Arc::clone(&grants),
+            records: Arc::clone(&records),
+            credentials: Arc::clone(&credentials),
+            sign_on: Arc::clone(&sign_on),
+        });
 
         Ok(Self {
             runtime: Arc::clone(runtime),
@@ -209,6 +219,7 @@ impl Accounts {
             jwt_logins,
             token_sessions,
             login_tokens,
+            origins,
             find_rates: KeyedLimiter::default(),
         })
     }

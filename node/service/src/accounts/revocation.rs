@@ -4,10 +4,9 @@
 //! every node. Tokens are checked against the stamp when they are presented. For nodes that missed the
 //! notification, a session is checked after its login and after the journal has invalidated its account.
 
-use super::addresses::has_valid_owner;
 use super::grants::Grant;
 use super::online::LoggedOut;
-use super::{Accounts, stamps};
+use super::{Accounts, derived_access, stamps};
 use crate::invalidations::AccountInvalidations;
 use crate::withdrawal;
 use std::time::Duration;
@@ -155,11 +154,13 @@ async fn close_revoked(accounts: &Accounts, sessions: &[(SessionId, AccountId)])
     );
     let stamps = accounts.runtime.databases.security_stamps(&ids).await?;
     for (((session, account), stamp), granted) in sessions.iter().zip(stamps).zip(granted) {
-        if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp))
-            || (accounts.is_address(account) && !has_valid_owner(&accounts.runtime, account).await?)
-        {
+        if stamp.is_some_and(|stamp| accounts.grants.is_revoked(*session, stamp)) {
             // It may have closed in the meantime.
             let _ = accounts.runtime.sessions.post(*session, Input::LogOut);
+        } else if accounts.is_address(account)
+            && let Some(ending) = derived_access::ending_of(accounts, account, *session).await?
+        {
+            let _ = accounts.runtime.sessions.post(*session, ending);
         } else if stamp < granted
             && accounts.runtime.databases.rewind_epoch() > 0
             && !accounts.users.are_external()

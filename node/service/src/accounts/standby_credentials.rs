@@ -3,8 +3,11 @@
 //! The host with the user's account issues them, and only the standby accepts them. Their key depends on the
 //! address's security stamp, so whatever revokes its sessions also revokes them.
 
+use super::addresses::is_overdue;
 use super::authenticated::Authenticated;
-use super::grants::{Grants, Proof};
+use super::features::stores_origins;
+use super::grants::Basis;
+use super::origins::Origins;
 use super::requester::{LoginLimits, Secret};
 use super::{Requester, stamps};
 use crate::error::Error;
@@ -12,10 +15,12 @@ use crate::principal::Principal;
 use aws_lc_rs::hmac;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use tim_catalogue::protocol::GUEST_UNCONFIRMED;
+use tim_core::proof::Proof;
 use tim_federation::Address;
 use tim_node_runtime::databases::token_record::named_device;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::{Host, SecurityStamp, Standby};
+use tim_store::{Guest, Host, SecurityStamp, Standby};
 use tim_wire::TimAuth;
 
 pub(super) const PREFIX: &str = "tim-standby-";
@@ -84,22 +89,41 @@ pub(crate) fn key(standby: &Standby, stamp: SecurityStamp) -> [u8; 32] {
 /// the old key.
 #[crate::boxed]
 pub(crate) async fn issue(
-    runtime: &Runtime,
-    grants: &Grants,
+    origins: &Origins,
     principal: &Principal,
     standby: &Standby,
 ) -> Result<String, Error> {
+    let Origins { runtime, grants, .. } = origins;
     let granted = principal.session.and_then(|session| grants.login(session));
     let (Some((stamp, _, true)), Some(address)) = (granted, Address::of(&principal.account)) else {
         let detail = "extend[\"tim.device\"]: a credential needs a named device; set it in the login";
         return Err(Error::Invalid(detail.to_owned()));
     };
-    let devices = runtime.databases.device_list(&principal.account).await?;
-    let device = devices
-        .identity_of(principal.class)
-        .zip(devices.login_ms(principal.class));
-    let (device, login_ms) = device.ok_or(Error::WrongToken)?;
-    Ok(Claims { address, login_ms }.encode(&key(standby, stamp), &device.id))
+    let mut devices = runtime.databases.device_list(&principal.account).await?;
+    let device = devices.identity_of(principal.class).ok_or(Error::WrongToken)?;
+    let id = device.id.clone();
+    // Only a recorded origin can end the credential later.
+    if let Some(Basis::Owner { owner, login }) = principal.session.and_then(|session| grants.basis(session))
+        && origins.is_unrecorded(&devices, &id, &login)
+    {
+        origins.confirm(&owner, &login).await?;
+        devices = origins.record(&principal.account, &id, &login).await?;
+    }
+    let login_ms = devices.login_ms(principal.class).ok_or(Error::WrongToken)?;
+    Ok(Claims { address, login_ms }.encode(&key(standby, stamp), &id))
+}
+
+/// Fails if what this cluster knows of a guest may be outdated. The device then keeps its credential.
+fn require_confirmation(runtime: &Runtime, guest: &Guest) -> Result<(), Error> {
+    let detail = if stores_origins(runtime) && guest.confirmation.epoch != runtime.databases.rewind_epoch() {
+        "this standby was restored, and has not compared the address with its home yet; retry in a few seconds"
+    } else if is_overdue(guest) {
+        "the address's home has been out of contact for longer than its federation.standby_outage_seconds; \
+         retry when it is back"
+    } else {
+        return Ok(());
+    };
+    Err(Error::Unavailable(&GUEST_UNCONFIRMED, detail.to_owned()))
 }
 
 /// Authenticates the login of a guest.
@@ -123,20 +147,25 @@ pub(super) async fn authenticate(
     let read = clock::ordered_now();
     let stamp = stamps::current_stamp(runtime, &account).await?;
     let host = databases.host(&claims.address).await?;
-    let guest = host.as_ref().and_then(Host::guest);
-    if stamp.is_none() || !guest.is_some_and(|guest| claims.verify(&guest.credential_key, device, &tag)) {
+    let Some(guest) = host.as_ref().and_then(Host::guest).filter(|_| stamp.is_some()) else {
+        return Err(wrong());
+    };
+    // Before the credential, which may be newer than a restored key.
+    require_confirmation(runtime, guest)?;
+    if !claims.verify(&guest.credential_key, device, &tag) {
         return Err(wrong());
     }
     let devices = databases.device_list(&account).await?;
+    let login_ms = claims.login_ms;
     let class = devices.class_of(device);
-    if class.is_none_or(|class| devices.has_changed_since(class, claims.login_ms)) {
+    let Some(class) = class.filter(|class| !devices.has_changed_since(*class, login_ms)) else {
         return Err(Error::WrongToken);
-    }
+    };
     Ok(Authenticated {
         stamp,
         reread: Some(read),
-        proof: Proof::Standby,
-        ..Authenticated::new(account, auth)
+        basis: Some(Basis::Standby { class, login_ms }),
+        ..Authenticated::new(account, auth, Proof::Standby)
     })
 }
 

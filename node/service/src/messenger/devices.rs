@@ -1,12 +1,13 @@
 //! An account's named devices, and their login credentials.
 
 use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
+use crate::accounts::device_lists;
 use crate::error::Error;
 use crate::fields::required;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_node_runtime::databases::Databases;
+use tim_node_runtime::Runtime;
 use tim_wire::complete::{TimDevice, TimResponse, op};
 
 pub(super) enum Request {
@@ -27,7 +28,7 @@ impl Handler for Request {
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         let mut response = TimResponse::default();
         match self {
-            Self::List => response.devices = Some(list(&service.runtime.databases, principal).await?),
+            Self::List => response.devices = Some(list(&service.runtime, principal).await?),
             Self::Remove(id) => {
                 if !service
                     .accounts
@@ -57,13 +58,14 @@ impl Handler for Request {
 }
 
 /// Returns the caller's named devices, most recent login first.
-async fn list(databases: &Databases, principal: &Principal) -> Result<Vec<TimDevice>, Error> {
-    let list = databases.device_list(&principal.account).await?;
-    let devices = list.devices().into_iter().map(|(class, device)| TimDevice {
-        id: device.identity.id.clone(),
-        resource: device.identity.resource.clone(),
-        last_login: device.changed_ms.saturating_mul(1_000_000),
-        current: class == principal.class,
+async fn list(runtime: &Runtime, principal: &Principal) -> Result<Vec<TimDevice>, Error> {
+    let own = (principal.account.clone(), principal.class);
+    let listed = device_lists::list(runtime, &principal.account).await?;
+    let devices = listed.into_iter().map(|device| TimDevice {
+        current: device.classes.contains(&own),
+        id: device.identity.id,
+        resource: device.identity.resource,
+        last_login: device.login_ms.saturating_mul(1_000_000),
     });
     Ok(devices.collect())
 }

@@ -94,7 +94,7 @@ impl Handler for Request {
                 service.addresses.leave_network(account, &record).await?;
                 response.network = Some(service.addresses.network_status(account).await?);
             }
-            Self::Token => response.token = Some(service.addresses.address_token(account).await?),
+            Self::Token => response.token = Some(service.addresses.address_token(principal).await?),
             Self::StandbyCredential => {
                 let addresses = &service.addresses;
                 let credential = addresses.standby_credential(principal);

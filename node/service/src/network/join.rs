@@ -1,14 +1,13 @@
 //! Joining the network, and logging in as the own address.
 
 use super::{Addresses, Settings};
-use crate::accounts::Verified;
 use crate::error::{Error, NetworkError};
+use crate::principal::Principal;
 use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_federation::{Address, ClusterId, HostRecord, JoinProof, RoomName, Signed};
 use tim_node_network::HostChange;
 use tim_store::{Host, Hosting, HostingState};
-use tim_wire::Tid;
 
 impl Addresses {
     /// Makes this cluster a host of the record's address, owned by a local account. `contacts` and `rooms`
@@ -47,18 +46,14 @@ impl Addresses {
             .await
     }
 
-    /// Returns a single-use login token for the address that a local account owns.
-    pub(crate) async fn address_token(&self, owner: &AccountId) -> Result<String, Error> {
-        let host = self.runtime.databases.owned_host(owner).await?;
+    /// Returns a single-use login token for the address that the caller's local account owns.
+    pub(crate) async fn address_token(&self, principal: &Principal) -> Result<String, Error> {
+        let host = self.runtime.databases.owned_host(&principal.account).await?;
         let host = host.filter(|host| self.hosting_state(host).is_some());
-        let account = host.ok_or(NetworkError::NotJoined)?.record.address.account();
-        let address = Tid::of(account.as_str());
-        let (token, _) = self
-            .accounts
-            .login_tokens
-            .make_token(&Verified::from(account), address)
-            .await?;
-        Ok(token.text())
+        let address = host.ok_or(NetworkError::NotJoined)?.record.address.account();
+        let origin = self.accounts.origins.login_of(principal).await?;
+        let token = self.accounts.login_tokens.make_address_token(&address, origin);
+        Ok(token.await?.text())
     }
 
     /// Verifies the host record in a request.

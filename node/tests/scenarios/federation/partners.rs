@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+mod access;
+
 use crate::support::administered::make_token;
 use crate::support::eventually;
 use crate::support::federation::users::{

@@ -55,7 +55,10 @@ impl Attempt<'_> {
         if synced.is_ok() || self.age_ms >= HOME_DOWN_AFTER_MS {
             addresses.note_comparison(&host, epoch).await?;
         }
-        let due_ms = clock::wall_ms() + self.sync_interval_ms(&host);
+        let mut due_ms = clock::wall_ms() + self.sync_interval_ms(&host);
+        if let Some(check_ms) = addresses.check_devices(&host, synced.is_ok()).await? {
+            due_ms = due_ms.min(check_ms);
+        }
         let followed = async { self.follow_sync(&host, other, synced?).await };
         match followed.await {
             Ok(()) => Ok(Done::RepeatAt(due_ms)),

@@ -6,7 +6,6 @@ use super::flow::{self, Flow};
 use super::provider::Provider;
 use super::{Failure, Kind, SignOn, audit, observed};
 use crate::accounts::features::stores_sign_ons;
-use crate::accounts::grants::Proof;
 use crate::accounts::jwt::{claim_text, claim_time};
 use crate::accounts::named_devices::LoginDevice;
 use crate::accounts::requester::Secret;
@@ -21,6 +20,7 @@ use tim_core::device::credential::{Credential, Purpose};
 use tim_core::device::sign_on::{self, Login};
 use tim_core::device::{self, DeviceList};
 use tim_core::id::{AccountId, DeviceClass};
+use tim_core::proof::Proof;
 use tim_node_runtime::clock;
 
 #[derive(Deserialize)]
@@ -339,7 +339,7 @@ pub(super) async fn issue(
             list: access.devices,
             is_explicit: true,
         };
-        named.register(&sign_on.runtime, account, Proof::Token).await?;
+        named.register(&sign_on.runtime, account, Proof::Jwt).await?;
     }
     let config = &provider.config;
     let shared_grant = sign_on::key(&[&config.issuer, &config.client_id, &user.sub]);

@@ -25,6 +25,7 @@ mod watch;
 
 use super::callback::Callback;
 use super::credentials::Credentials;
+use super::device_lists::{log_out_removed, remove_derived};
 use super::endings::Endings;
 use super::features::stores_sign_ons;
 use super::grants::Grants;
@@ -138,9 +139,13 @@ async fn remove_signed_on(
         .change_devices(account, &change)
         .await?
         .unwrap_or_default();
-    if !removed.is_empty() {
-        super::devices::log_out_classes(runtime, account, &removed).await;
-        databases.removed_devices.push(account.clone(), |()| {});
+    if removed.is_empty() {
+        return Ok(false);
     }
-    Ok(!removed.is_empty())
+    log_out_removed(runtime, account, &removed).await;
+    // The checks of the address's sessions and of its standby make up for a failure.
+    if let Err(report) = remove_derived(runtime, account).await {
+        tracing::debug!(%report, "cannot remove the devices of an account's address");
+    }
+    Ok(true)
 }

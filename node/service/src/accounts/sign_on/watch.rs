@@ -37,6 +37,8 @@ pub(crate) struct SignedOn {
     pub(super) provider: Arc<Provider>,
     /// When the session closes unless its sign-on is read again, in Unix milliseconds.
     deadline_ms: i64,
+    /// When its provider is to be asked, in Unix milliseconds.
+    due_ms: i64,
 }
 
 impl SignedOn {
@@ -46,6 +48,7 @@ impl SignedOn {
             digest,
             provider: Arc::clone(provider),
             deadline_ms: 0,
+            due_ms: 0,
         }
     }
 
@@ -54,6 +57,12 @@ impl SignedOn {
         let unread_ms = (clock::wall_ms() + READ_INTERVAL_MS)
             .saturating_add_unsigned(self.provider.config.outage_seconds * 1_000);
         self.deadline_ms = state.trusted_until_ms().min(state.expires_ms).min(unread_ms);
+        self.due_ms = next_ms(state, RETRY_MS);
+    }
+
+    /// Returns when it must be confirmed again, in Unix milliseconds.
+    pub(in crate::accounts) fn next_check_ms(&self) -> i64 {
+        self.due_ms.min(self.deadline_ms)
     }
 }
 
@@ -131,13 +140,21 @@ impl Watch {
 
 impl SignOn {
     /// Admits the login of a verified credential, after asking the provider if that is due.
-    #[crate::boxed]
     pub(in crate::accounts) async fn confirm(
         &self,
         account: &AccountId,
         token: &str,
     ) -> Result<SignedOn, Error> {
-        let digest: TokenDigest = Sha256::digest(token).into();
+        self.confirm_digest(account, Sha256::digest(token).into()).await
+    }
+
+    /// [`Self::confirm`] for the hash of a credential.
+    #[crate::boxed]
+    pub(in crate::accounts) async fn confirm_digest(
+        &self,
+        account: &AccountId,
+        digest: TokenDigest,
+    ) -> Result<SignedOn, Error> {
         let mut state = self.state(account, &digest).await?.ok_or(Error::WrongToken)?;
         let mut signed_on = SignedOn::new(account.clone(), digest, &state.provider);
         let deadline = Instant::now() + LOGIN_WAIT;

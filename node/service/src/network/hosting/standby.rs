@@ -34,6 +34,12 @@ impl Addresses {
         }
     }
 
+    /// Checks an address's devices after a sync, and returns when that is due again in Unix milliseconds.
+    #[crate::boxed]
+    pub async fn check_devices(&self, host: &Host, is_synced: bool) -> Result<Option<i64>, Error> {
+        self.accounts.check_devices(host, is_synced).await
+    }
+
     /// Records the other host's response. `state` is `None` if the user has an account there. A host that has
     /// the address as a guest already becomes the standby, as when the user has replaced a lost host.
     #[crate::boxed]
