@@ -6,7 +6,9 @@
 
 mod coordinator;
 mod driver;
+mod durable;
 mod fail_point;
+mod flush;
 mod measurements;
 mod pacing;
 mod planning;

@@ -2,14 +2,14 @@
 //! the map of the fences. Once the rewind is confirmed or undone, it deletes the rows that no fence serves.
 
 use super::Driver;
-use super::standbys::StandbyWait;
+use super::durable::await_durable;
 use std::time::Duration;
-use tim_catalogue::repartition::{AWAITING_STANDBYS, REWOUND};
+use tim_catalogue::repartition::REWOUND;
 use tim_catalogue::{Report, storage};
 use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, Repartition};
 use tim_core::feature::Feature;
-use tim_core::id::{DatabaseName, Slot, Term};
+use tim_core::id::{DatabaseName, Term};
 use tim_core::map::PartitionMap;
 use tim_core::repartition::{Ending, Kind, Phase, Plan};
 use tim_core::rewind::{Record, State, Summary};
@@ -162,7 +162,7 @@ impl Driver {
         }
         let map = self.databases.agreed_map().await.ok_or(Unfinished::Fences)?;
         self.publish_map(&map).await?;
-        // The source of a completed repartition may be dropped, so that waits for the standbys.
+        // The source of a completed repartition may be dropped, so its target must be durable first.
         let is_failure = |held: &&Repartition| matches!(outcome(held, &map), Phase::Ended(_));
         let (failed, completed): (Vec<_>, Vec<_>) = ending.iter().copied().partition(is_failure);
         self.end(&failed, term, &map).await?;
@@ -171,7 +171,7 @@ impl Driver {
             self.clean(&map).await?;
         } else {
             for plan in completed.iter().map(|held| &held.progress.plan) {
-                self.await_standbys(&map, plan.from, plan.until).await?;
+                await_durable(store, &map, plan.from, plan.until).await?;
             }
         }
         self.end(&completed, term, &map).await?;
@@ -224,29 +224,10 @@ impl Driver {
             }
             let database = self.databases.store().database(&name)?;
             for fence in repartition::leftovers(&database).await? {
-                self.await_standbys(map, fence.from, fence.to).await?;
+                await_durable(self.databases.store(), map, fence.from, fence.to).await?;
                 while !repartition::clean_leftover(&database, &fence).await? {
                     tokio::time::sleep(PAUSE).await;
                 }
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits for the standbys of the databases that serve some slots.
-    async fn await_standbys(&self, map: &PartitionMap, from: Slot, until: Slot) -> Result<(), StoreError> {
-        for range in map.ranges() {
-            if until <= range.from || map.end_of(range.from) <= from {
-                continue;
-            }
-            let holder = self.databases.store().database(&range.database)?;
-            let mut wait = StandbyWait::default();
-            if let Some(reason) = wait.poll(&holder, range.from).await? {
-                tracing::warn!(
-                    code = AWAITING_STANDBYS.code,
-                    "repartitions wait for the cleanup after a rewind: {reason}"
-                );
-                while wait.poll(&holder, range.from).await?.is_some() {}
             }
         }
         Ok(())
@@ -257,7 +238,7 @@ impl Driver {
 mod tests {
     use super::*;
     use tim_core::control::StartOptions;
-    use tim_core::id::Epoch;
+    use tim_core::id::{Epoch, Slot};
     use tim_core::map::HomePlacement;
     use tim_core::placement::SLOT_COUNT;
     use tim_core::repartition::{Direction, OperationId, Progress, Rollback, Settings};

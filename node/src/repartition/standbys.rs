@@ -2,17 +2,13 @@
 //! source has been cleaned.
 
 use std::time::Duration;
-use tim_catalogue::repartition::AWAITING_STANDBYS;
-use tim_core::id::Slot;
-use tim_store::repartition::{self, Standbys};
-use tim_store::{Database, StoreError};
+use tim_store::repartition::Standbys;
 use tokio::time::Instant;
 
 /// The wait for standbys whose position is unknown.
 const UNKNOWN_WAIT: Duration = Duration::from_mins(5);
 /// The longest wait for a standby that is behind.
 const BEHIND_WAIT_MAX: Duration = Duration::from_hours(24);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// One wait for one database.
 #[derive(Debug, Default)]
@@ -22,43 +18,11 @@ pub(super) struct StandbyWait {
     since: Option<Instant>,
     /// Since when no position has been reported.
     unknown_since: Option<Instant>,
-    is_over: bool,
 }
 
 impl StandbyWait {
-    /// Returns `None` once the wait is over, and otherwise its reason after a short delay. The database must
-    /// serve `slot`.
-    pub(super) async fn poll(
-        &mut self,
-        database: &Database,
-        slot: Slot,
-    ) -> Result<Option<String>, StoreError> {
-        if self.is_over {
-            return Ok(None);
-        }
-        let Some(reason) = self.observe(database.standbys().await?, Instant::now()) else {
-            // No standby has the rows of an unlogged table.
-            tim_store::table_checks::check_durable(database).await?;
-            // A standby that has just been promoted has none of its own, and may lack the range.
-            let fences = repartition::current_fences(database).await?;
-            self.is_over = fences
-                .iter()
-                .any(|fence| fence.is_serving() && fence.covers(slot));
-            return if self.is_over {
-                Ok(None)
-            } else {
-                Err(StoreError::RepairPending)
-            };
-        };
-        tokio::time::sleep(POLL_INTERVAL).await;
-        Ok(Some(format!(
-            "{} database {} {reason}",
-            AWAITING_STANDBYS.code,
-            database.name()
-        )))
-    }
-
-    fn observe(&mut self, standbys: Standbys, now: Instant) -> Option<&'static str> {
+    /// Returns `None` once the wait is over, and otherwise its reason.
+    pub(super) fn observe(&mut self, standbys: Standbys, now: Instant) -> Option<&'static str> {
         let is_first = self.since.is_none();
         let waited = now - *self.since.get_or_insert(now);
         match standbys {

@@ -1,9 +1,9 @@
 //! Runs the coordinator's steps at the databases, within a time limit, and measures them.
 
+use super::durable::DurableWait;
 use super::measurements::{Rate, Recorder};
 use super::pacing::{DrainTime, Pacing};
 use super::space::{TargetSpace, reclaim_after};
-use super::standbys::StandbyWait;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(super) struct Steps {
     max_pause: Duration,
     failures: Counter,
     state: Mutex<State>,
-    standbys: tokio::sync::Mutex<StandbyWait>,
+    durable: tokio::sync::Mutex<DurableWait>,
     space: tokio::sync::Mutex<TargetSpace>,
 }
 
@@ -65,7 +65,7 @@ impl Steps {
             max_pause,
             failures: counter(&names::REPARTITION_STEP_FAILURES),
             state: Mutex::default(),
-            standbys: tokio::sync::Mutex::default(),
+            durable: tokio::sync::Mutex::default(),
             space: tokio::sync::Mutex::default(),
         }
     }
@@ -175,9 +175,14 @@ impl Steps {
 
     #[tim_macros::boxed]
     async fn execute(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
-        if *step == Step::CleanSource {
+        if matches!(step, Step::MarkSource | Step::CleanSource) {
             let target = self.databases.store().database(&plan.target)?;
-            if let Some(reason) = self.standbys.lock().await.poll(&target, plan.from).await? {
+            let mut durable = self.durable.lock().await;
+            let reason = match step {
+                Step::MarkSource => durable.poll_prepared(&target).await?,
+                _ => durable.poll(&target, plan.from).await?,
+            };
+            if let Some(reason) = reason {
                 self.state.lock().delay = Some(reason);
                 return Ok(Done::Cleaned { finished: false });
             }

@@ -152,6 +152,7 @@ mod operation {
     mod standbys;
     mod telemetry;
     mod three_nodes;
+    mod unflushed_moves;
     mod upgrades;
     mod wrong_databases;
     mod wrong_servers;

@@ -343,6 +343,16 @@ causes! {
         severity: Retried,
     }
 
+    AWAITING_FLUSH = "TIM-R135" {
+        name: "repartition_awaiting_flush",
+        reason: "AwaitingFlush",
+        what: "The source keeps its rows until the target has flushed the copy to its disk.",
+        why: "The target's server acknowledges commits before it flushes them, so a crash could still lose the range.",
+        meaning: "The target serves the range. The cleanup begins after the next flush, which by default takes a second.",
+        remedy: "wait, or lower innodb_flush_log_at_timeout on the target's server",
+        severity: Retried,
+    }
+
     UNEVEN = "TIM-R140" {
         name: "repartition_uneven",
         reason: "Uneven",

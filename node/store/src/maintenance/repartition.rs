@@ -49,6 +49,7 @@ use crate::sql::rows::SlotRange;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::Transaction;
 
+pub use crate::sql::durability::LogFlush;
 pub use crate::sql::standbys::Standbys;
 pub(crate) use compatibility::check_known_schema;
 pub use count::{Estimate, copied_rows, estimate_range, estimate_rows};

@@ -16,6 +16,7 @@ use std::time::Duration;
 use tim_catalogue::command_line;
 use tim_catalogue::repartition::{AWAITING_STANDBYS, ONE_AT_A_TIME, OPERATION_UNSUPPORTED};
 use tim_core::repartition::{ASSUMED_COPY_RATE, LATER_PHASES_PER_COPY};
+use tim_plan::move_warnings;
 use tim_plan::repartition::{Kind, Movement, Start};
 use tokio::time::Instant;
 
@@ -250,6 +251,8 @@ pub(super) fn details(
             ),
         };
         rows.push(("Rollback", rollback));
+        let risks = risks(observed, &request.movement, options);
+        rows.extend(risks.into_iter().map(|risk| ("Warning", risk)));
     }
     if has_unknown_standbys(observed, request, estimate) {
         let Movement { source, target, .. } = &request.movement;
@@ -275,6 +278,22 @@ pub(super) fn details(
     rows.iter()
         .flat_map(|(label, text)| super::screen::field(label, text))
         .collect()
+}
+
+/// Returns the warnings about the two databases.
+fn risks(observed: &Observation, movement: &Movement, options: &StartOptions) -> Vec<String> {
+    let Movement { source, target, .. } = movement;
+    let causes = || {
+        let replies = observed.nodes.iter().filter_map(|node| node.reply.as_ref());
+        let causes = replies.flat_map(|reply| &reply.causes);
+        causes.map(|cause| (cause.code.as_str(), cause.detail.as_str()))
+    };
+    let mut risks = Vec::from_iter(move_warnings::unflushed(causes(), source, target));
+    if options.rollback_window.unwrap_or(0) > 0 {
+        let reverse = move_warnings::unflushed(causes(), target, source);
+        risks.extend(reverse.map(|risk| format!("in a rollback: {risk}")));
+    }
+    risks
 }
 
 /// On Kubernetes there is no estimate, and the nodes' status tells instead.

@@ -279,6 +279,27 @@ fn plan_warns_of_hidden_standbys_from_the_estimate_or_else_the_status() {
 }
 
 #[test]
+fn plan_warns_if_the_database_that_keeps_the_slots_never_flushes() {
+    let warns = |name: &str, setting: &str, rollback_window| {
+        let mut observed = healthy();
+        let cause = tim_proto::control::v1::Cause {
+            code: "TIM-S210".into(),
+            detail: format!("database {name} can lose commits in a crash: {setting}"),
+        };
+        observed.nodes[0].reply.as_mut().unwrap().causes.push(cause);
+        let request = Request::move_to(&observed, 0, Destination::New("d1".into())).unwrap();
+        let options = StartOptions {
+            rollback_window,
+            ..StartOptions::default()
+        };
+        let lines = start::details(&observed, &request, &options, &Estimate::default());
+        lines.concat().contains("TIM-S210")
+    };
+    assert!(warns("d1", "fsync = off", None) && !warns("d1", "sync_binlog = 0", None));
+    assert!(warns("d0", "fsync = off", Some(60)) && !warns("d0", "fsync = off", None));
+}
+
+#[test]
 fn older_local_cluster_accepts_only_a_plain_split() {
     let check = |level, options: StartOptions| {
         let mut observed = healthy();

@@ -11,6 +11,7 @@ use crate::{
     cluster::layout::concurrency,
     intent::hash,
     layout::{self, Movable, steps, steps_in_order},
+    move_warnings,
     observed::{Observed, ReportedRange},
     repartition::Movement,
 };
@@ -224,9 +225,21 @@ impl<'a> Inputs<'a> {
         plan.seconds = now.filter(is_off).unwrap_or(plan.seconds);
     }
 
-    /// Names the targets that serve chat and whose space is unknown, and a concurrency that has no effect.
+    /// Returns the warnings about one move's databases.
+    fn risks(&self, step: &Movement) -> Vec<String> {
+        let reports = || self.observed.nodes.iter().filter_map(|node| node.report.as_ref());
+        let causes = reports().flat_map(|report| &report.causes);
+        let causes = causes.map(|(code, detail)| (code.as_str(), detail.as_str()));
+        let mut risks = Vec::new();
+        risks.extend(move_warnings::unflushed(causes, &step.source, &step.target));
+        risks
+    }
+
+    /// Names the targets that serve chat and whose space is unknown, the risks of the moves, and a
+    /// concurrency that has no effect.
     pub(super) fn warnings(&self, steps: &[Movement]) -> Vec<String> {
         let copying = steps.iter().filter(|step| step.moves_data());
+        let risks: BTreeSet<String> = copying.clone().flat_map(|step| self.risks(step)).collect();
         let targets: BTreeSet<&String> = copying.map(|step| &step.target).collect();
         let is_serving = |name: &&String| self.map.iter().any(|range| range.database == **name);
         let is_unknown = |name: &&String| capacity(&self.observed.cluster.spec, name).is_none();
@@ -239,6 +252,7 @@ impl<'a> Inputs<'a> {
             .filter(is_serving)
             .filter(is_unknown)
             .map(warning)
+            .chain(risks)
             .chain(is_limited.then(|| "moves run one at a time until the feature level is 6".to_owned()))
             .collect()
     }

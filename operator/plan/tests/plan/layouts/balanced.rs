@@ -175,6 +175,15 @@ fn capacity_limits_a_share_and_growth_replaces_a_plan_that_no_longer_fits() {
 }
 
 #[test]
+fn plan_warns_of_a_target_that_never_flushes() {
+    let mut world = World::balanced(3, json!({"approval": "Manual"}));
+    let detail = "database d1 can lose commits in a crash: fsync = off";
+    world.leader().causes.push(("TIM-S210".into(), detail.into()));
+    let warnings = world.rests(State::AwaitingApproval, "").plan.unwrap().warnings;
+    assert!(warnings.concat().contains("d1 has fsync = off"), "{warnings:?}");
+}
+
+#[test]
 fn overfull_database_is_degraded_until_a_plan_has_relieved_it() {
     let mut world = World::balanced(1, Value::Null);
     world.database(0).capacity = Some("100Gi".into());
