@@ -173,6 +173,7 @@ fn api_database(database: &crate::status::Database) -> api::Database {
         schema: database.schema,
         n_messages: database.messages,
         standbys_unknown: database.standbys_unknown,
+        shares_disk_with: database.shares_disk_with.clone(),
     }
 }
 

@@ -210,6 +210,8 @@ pub(crate) struct Database {
     pub(crate) messages: Option<u64>,
     /// Whether it may have standbys whose position the node cannot see. Queried once a minute.
     pub(crate) standbys_unknown: bool,
+    /// The other databases on its server or file system. Queried once a minute.
+    pub(crate) shares_disk_with: Vec<String>,
 }
 
 #[derive(Debug, Clone, Serialize, PartialEq)]
@@ -418,6 +420,7 @@ fn databases(node: &Layers) -> Vec<Database> {
             let answers = problem.is_none_or(|(_, effect, _)| *effect == Effect::Told);
             let opened = node.databases.store().database(&name).ok();
             let figures = node.databases.figures(&name);
+            let sharing = node.databases.sharing_disk_with(&name);
             Database {
                 kind: opened
                     .as_ref()
@@ -430,6 +433,7 @@ fn databases(node: &Layers) -> Vec<Database> {
                 schema: figures.schema,
                 messages: figures.messages,
                 standbys_unknown: figures.standbys == Some(Standbys::Unknown),
+                shares_disk_with: sharing.iter().map(ToString::to_string).collect(),
                 name: name.as_str().to_owned(),
             }
         })

@@ -1,9 +1,7 @@
-//! Keeps a copy from taking the last space of a database that serves other ranges, and returns the space
-//! of deleted rows to chat.
+//! Keeps a copy from taking the last space of a disk that serves chat, and returns the space of deleted rows
+//! to chat.
 
 use tim_catalogue::repartition::{TARGET_FILLED, TARGET_FULL};
-use tim_core::id::DatabaseName;
-use tim_core::map::PartitionMap;
 use tim_core::repartition::{Done, Plan, Step};
 use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
@@ -13,13 +11,17 @@ use tim_store::repartition::{self, Reserve};
 #[derive(Default)]
 pub(super) struct TargetSpace {
     reserve: Reserve,
+    /// Chat may write to the target's disk. This and the next field stay set, because a server's identity is
+    /// uncertain for a while after its restart.
+    serves_chat: bool,
+    /// The source is on that disk too.
+    has_source: bool,
     /// The copy has run out of space. It must not continue in the space that the reserve has released.
     is_filled: bool,
 }
 
-/// Returns whether a step adds rows to a target that chat also writes to.
-fn competes_with_chat(map: &PartitionMap, plan: &Plan, step: &Step) -> bool {
-    let adds_rows = matches!(
+fn adds_rows(plan: &Plan, step: &Step) -> bool {
+    let copies = matches!(
         step,
         Step::PrepareTarget
             | Step::CopyChunk
@@ -27,26 +29,7 @@ fn competes_with_chat(map: &PartitionMap, plan: &Plan, step: &Step) -> bool {
             | Step::DrainExclusively { .. }
             | Step::Verify { .. }
     );
-    adds_rows && !plan.is_reverse() && is_serving(map, &plan.target)
-}
-
-fn is_serving(map: &PartitionMap, database: &DatabaseName) -> bool {
-    map.ranges_of(database).next().is_some()
-}
-
-/// Lets chat reuse the space that a finished cleanup has freed. Autovacuum would wait until a fifth of a
-/// table is dead.
-pub(super) fn reclaim_after(databases: &Databases, plan: &Plan, step: &Step, done: &Done) {
-    let cleaned = match (step, done) {
-        (Step::CleanSource, Done::Cleaned { finished: true }) => &plan.source,
-        (Step::CleanTarget, Done::Cleaned { finished: true }) => &plan.target,
-        _ => return,
-    };
-    if is_serving(&databases.map(), cleaned)
-        && let Ok(database) = databases.store().database(cleaned)
-    {
-        repartition::reclaim_space(&database);
-    }
+    copies && !plan.is_reverse()
 }
 
 impl TargetSpace {
@@ -57,7 +40,12 @@ impl TargetSpace {
         plan: &Plan,
         step: &Step,
     ) -> Result<bool, StoreError> {
-        if !competes_with_chat(&databases.map(), plan, step) {
+        if !adds_rows(plan, step) {
+            return Ok(true);
+        }
+        self.serves_chat |= databases.disk_may_serve_chat(&plan.target);
+        self.has_source |= databases.sharing_disk_with(&plan.target).contains(&plan.source);
+        if !self.serves_chat {
             return Ok(true);
         }
         if self.is_filled {
@@ -69,17 +57,11 @@ impl TargetSpace {
     }
 
     /// Takes a step's error, if it has failed. Returns why the repartition must fail, if it must.
-    pub(super) fn observe(
-        &mut self,
-        map: &PartitionMap,
-        plan: &Plan,
-        step: &Step,
-        error: Option<&StoreError>,
-    ) -> Option<String> {
-        let competes = competes_with_chat(map, plan, step);
+    pub(super) fn observe(&mut self, plan: &Plan, step: &Step, error: Option<&StoreError>) -> Option<String> {
+        let competes = self.serves_chat && adds_rows(plan, step);
         match error {
             Some(StoreError::DiskFull { database, .. }) => {
-                self.is_filled |= competes && *database == plan.target
+                self.is_filled |= competes && (*database == plan.target || self.has_source);
             }
             Some(error) if error.cause().code == TARGET_FULL.code => self.is_filled |= competes,
             Some(_) => self.reserve.recheck(),
@@ -93,43 +75,64 @@ impl TargetSpace {
             format!("{code} database {} ran out of space during the copy", plan.target)
         })
     }
+
+    /// Lets chat reuse the space that a finished cleanup has freed. Autovacuum would wait until a fifth of a
+    /// table is dead.
+    pub(super) fn reclaim_after(&self, databases: &Databases, plan: &Plan, step: &Step, done: &Done) {
+        let cleaned = match (step, done) {
+            (Step::CleanSource, Done::Cleaned { finished: true }) => &plan.source,
+            (Step::CleanTarget, Done::Cleaned { finished: true }) => &plan.target,
+            _ => return,
+        };
+        let Ok(database) = databases.store().database(cleaned) else {
+            return;
+        };
+        if databases.disk_may_serve_chat(cleaned) {
+            repartition::reclaim_space(&database);
+        }
+        // Another database cannot use the free pages in these files.
+        if self.is_filled && databases.map().ranges_of(cleaned).next().is_none() {
+            repartition::shrink_files(&database);
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::map::HomePlacement;
+    use tim_core::id::DatabaseName;
 
     #[test]
-    fn only_a_copy_that_fills_a_serving_target_fails_and_it_stays_failed() {
+    fn only_a_copy_that_fills_a_disk_of_chat_fails_and_it_stays_failed() {
         let plan = crate::repartition::example("move").progress.plan;
-        let name = |name: &&str| DatabaseName::new(*name).unwrap();
-        // The serving databases, the step, the full database, and whether the repartition fails.
-        for (serving, step, full, fails) in [
-            (&["d0", "d1"][..], Step::CopyChunk, "d1", true),
-            (&["d0", "d1"], Step::DrainChanges, "d1", true),
-            (&["d0", "d1"], Step::DrainChanges, "d0", false),
-            (&["d0", "d1"], Step::CleanTarget, "d1", false),
-            (&["d0"], Step::CopyChunk, "d1", false),
+        // Whether the target's disk serves chat and has the source, the step, the full database, and whether
+        // the repartition fails.
+        for (serves_chat, has_source, step, full, fails) in [
+            (true, false, Step::CopyChunk, "d1", true),
+            (true, false, Step::DrainChanges, "d1", true),
+            (true, false, Step::DrainChanges, "d0", false),
+            (true, true, Step::DrainChanges, "d0", true),
+            (true, false, Step::CleanTarget, "d1", false),
+            (false, false, Step::CopyChunk, "d1", false),
         ] {
-            let serving = serving
-                .iter()
-                .map(|database| (name(database), HomePlacement::PerDatabase));
-            let map = PartitionMap::even(&Vec::from_iter(serving)).unwrap();
             let error = StoreError::DiskFull {
-                database: name(&full),
+                database: DatabaseName::new(full).unwrap(),
                 place: String::new(),
             };
-            let mut space = TargetSpace::default();
+            let mut space = TargetSpace {
+                serves_chat,
+                has_source,
+                ..TargetSpace::default()
+            };
             for error in [Some(&error), None] {
-                let reason = space.observe(&map, &plan, &step, error);
+                let reason = space.observe(&plan, &step, error);
                 assert_eq!(
                     reason.is_some_and(|reason| reason.starts_with("TIM-R132")),
                     fails,
                     "{step:?} {full}"
                 );
             }
-            assert_eq!(space.observe(&map, &plan, &Step::CleanTarget, None), None);
+            assert_eq!(space.observe(&plan, &Step::CleanTarget, None), None);
         }
     }
 }

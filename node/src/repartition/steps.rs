@@ -3,7 +3,7 @@
 use super::durable::DurableWait;
 use super::measurements::{Rate, Recorder};
 use super::pacing::{DrainTime, Pacing};
-use super::space::{TargetSpace, reclaim_after};
+use super::space::TargetSpace;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,11 +92,7 @@ impl Steps {
         let result = match tokio::time::timeout(limit, self.execute(plan, term, step)).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
-                let filled =
-                    self.space
-                        .lock()
-                        .await
-                        .observe(&self.databases.map(), plan, step, result.as_ref().err());
+                let filled = self.space.lock().await.observe(plan, step, result.as_ref().err());
                 filled.map_or_else(|| step_result(result), |reason| Err(StepError::Never(reason)))
             }
             Err(_) => {
@@ -107,7 +103,10 @@ impl Steps {
         match &result {
             Ok(done) => {
                 self.succeeded(plan, step, done);
-                reclaim_after(&self.databases, plan, step, done);
+                self.space
+                    .lock()
+                    .await
+                    .reclaim_after(&self.databases, plan, step, done);
                 self.pace(plan, step, done, started.elapsed()).await;
             }
             Err(StepError::Retry(reason) | StepError::Never(reason)) => {

@@ -12,6 +12,7 @@ pub(crate) mod conditional;
 pub mod connection;
 pub(crate) mod contents;
 pub(crate) mod decode;
+pub(crate) mod disk;
 pub(crate) mod drain;
 pub mod dsn;
 pub(crate) mod durability;

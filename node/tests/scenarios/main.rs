@@ -149,6 +149,7 @@ mod operation {
     mod sampling;
     mod scale_out;
     mod shards;
+    mod shared_disks;
     mod standbys;
     mod telemetry;
     mod three_nodes;

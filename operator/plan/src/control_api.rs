@@ -101,6 +101,14 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             .filter(|database| database.reachable)
             .map(|database| database.name.clone())
             .collect(),
+        shared_disks: reply
+            .databases
+            .iter()
+            .flat_map(|database| {
+                let others = database.shares_disk_with.iter();
+                others.map(|other| (database.name.clone(), other.clone()))
+            })
+            .collect(),
         repartition_databases: reply
             .repartition
             .into_iter()

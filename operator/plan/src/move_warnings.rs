@@ -22,3 +22,11 @@ pub fn unflushed<'a>(
         )
     })
 }
+
+/// Returns the warning for a move between two databases on one server or file system.
+#[must_use]
+pub fn shared_disk(source: &str, target: &str) -> String {
+    format!(
+        "{target} shares its disk with {source}, so the move frees no disk space, and needs room for the copy"
+    )
+}

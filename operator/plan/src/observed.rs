@@ -412,6 +412,8 @@ pub struct NodeReport {
     pub failing_requests: Option<String>,
     /// The databases that it has opened and can reach.
     pub open_databases: Vec<String>,
+    /// The pairs of databases on one server or file system, in both orders.
+    pub shared_disks: Vec<(String, String)>,
     /// The source and target of the unfinished repartition that it knows of.
     pub repartition_databases: Vec<String>,
     /// The state of each other data centre, by name.

@@ -24,6 +24,7 @@ mod cursors;
 mod declared;
 mod deletion;
 mod devices;
+mod disks;
 mod durability;
 mod encryption;
 mod expiry;

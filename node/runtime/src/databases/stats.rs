@@ -11,7 +11,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::id::DatabaseName;
-use tim_store::repartition::Standbys;
+use tim_store::repartition::{DiskId, Standbys};
 use tim_store::{Database, RareRows, StoreError, figures, probe, statistics};
 
 /// Timeout of one statistic. A server that has to sum thousands of files leaves it unknown.
@@ -33,6 +33,7 @@ pub struct DatabaseStats {
     /// The number of messages when this node opened the database.
     pub messages: Option<u64>,
     pub standbys: Option<Standbys>,
+    pub disk: Option<DiskId>,
     /// The age of the oldest open snapshot, or zero.
     pub snapshot_age: Duration,
 }
@@ -109,6 +110,11 @@ struct Watches<'a> {
 #[crate::boxed]
 async fn poll(databases: &Databases, name: &DatabaseName, watches: &mut Watches<'_>) -> Result<(), Report> {
     let known = &databases.stats;
+    if let Some(database) = healthy(databases, name)
+        && let Some(disk) = ok_or_log(name, database.disk().await)
+    {
+        known.change(name, |stats| stats.disk = disk);
+    }
     if let Some(database) = healthy(databases, name) {
         ok_or_log(name, watches.durability.check(&database).await);
     }
@@ -187,6 +193,7 @@ mod tests {
             schema: Some(1),
             messages: None,
             standbys: None,
+            disk: None,
             snapshot_age: Duration::ZERO,
         };
         assert_eq!(known.of(&name), expected);

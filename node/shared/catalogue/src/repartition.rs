@@ -316,8 +316,8 @@ causes! {
     TARGET_FILLED = "TIM-R132" {
         name: "repartition_filled_serving_target",
         reason: "FilledServingTarget",
-        what: "The copy has filled a database that serves other ranges.",
-        why: "Its disk or quota ran out of space before the copy was complete.",
+        what: "The copy has filled a disk that serves chat.",
+        why: "The target ran out of space before the copy was complete. It serves other ranges, or may share its disk with a database that does.",
         meaning: "The repartition fails and deletes its copy, so that chat has space again. The source still serves the range.",
         remedy: "add space to the target or choose another one; in Balanced mode, set its capacity in spec.databases, and delete the failed step",
         severity: Stays,

@@ -474,6 +474,9 @@ pub struct Database {
     /// Whether it may have standbys whose position the node cannot see. Queried once a minute.
     #[prost(bool, tag = "60")]
     pub standbys_unknown: bool,
+    /// The other databases on its server or file system. Queried once a minute.
+    #[prost(string, repeated, tag = "70")]
+    pub shares_disk_with: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainProgress {

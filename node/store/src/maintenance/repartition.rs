@@ -49,6 +49,7 @@ use crate::sql::rows::SlotRange;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::Transaction;
 
+pub use crate::sql::disk::DiskId;
 pub use crate::sql::durability::LogFlush;
 pub use crate::sql::standbys::Standbys;
 pub(crate) use compatibility::check_known_schema;
@@ -59,7 +60,7 @@ pub use recovery::{highest_term, raise_terms, reconcile};
 pub use reserve::Reserve;
 pub(crate) use rewind::abort_repartitions_in;
 pub use rewind::{FenceRepair, abort_repartitions, clean_leftover, current_fences, leftovers, repair_fence};
-pub use vacuum::reclaim_space;
+pub use vacuum::{reclaim_space, shrink_files};
 
 /// Attempts to find a fence that is being split concurrently.
 const MAX_LOOKS: u32 = 3;

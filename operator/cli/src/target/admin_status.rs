@@ -251,6 +251,7 @@ struct Database {
     schema: Option<u64>,
     messages: Option<u64>,
     standbys_unknown: bool,
+    shares_disk_with: Vec<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -484,6 +485,7 @@ impl Database {
             schema: self.schema,
             n_messages: self.messages,
             standbys_unknown: self.standbys_unknown,
+            shares_disk_with: self.shares_disk_with,
             ..control::Database::default()
         }
     }

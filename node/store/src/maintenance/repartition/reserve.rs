@@ -1,4 +1,4 @@
-//! Disk space that a copy leaves for the chat of its target.
+//! Disk space that a copy leaves for the chat on its target's disk.
 //!
 //! PostgreSQL does not report its free space, and deleting rows returns none before a vacuum. So the
 //! coordinator occupies some space with a temporary table. The server deletes that table when the connection
@@ -40,13 +40,22 @@ pub struct Reserve {
 impl Reserve {
     /// Creates, enlarges or checks the reserve. Returns `false` if it needs a further call.
     ///
-    /// There is no reserve on other engines than PostgreSQL, behind a pooler, or for a role that may not
-    /// create temporary tables.
+    /// For SQLite, it checks the free space instead. There is no reserve on MySQL and MariaDB, behind a
+    /// pooler, or for a role that may not create temporary tables.
     ///
     /// # Errors
     /// [`StoreError::DiskFull`] if it does not fit, and [`StoreError::Unreachable`] during an outage.
     #[tim_macros::boxed]
     pub async fn keep(&mut self, database: &Database) -> Result<bool, StoreError> {
+        if let Target::Sqlite(path) = &database.inner.dsn.target
+            && let Ok(disk) = rustix::fs::statvfs(path.as_path())
+            && disk.f_bavail.saturating_mul(disk.f_frsize) < BYTES_MIN
+        {
+            return Err(StoreError::DiskFull {
+                database: database.name().clone(),
+                place: database.place().to_owned(),
+            });
+        }
         if database.engine() != Engine::Postgres || self.next_check.is_some_and(|time| Instant::now() < time)
         {
             return Ok(true);

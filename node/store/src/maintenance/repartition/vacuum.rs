@@ -50,6 +50,26 @@ pub fn reclaim_space(database: &Database) {
     }
 }
 
+/// Starts to return the space of deleted rows to the file system, which [`reclaim_space`] does only on
+/// PostgreSQL. It rebuilds the tables, so the database should be empty.
+pub fn shrink_files(database: &Database) {
+    let statements = match database.engine() {
+        Engine::Postgres => return,
+        Engine::Sqlite => ["VACUUM", "PRAGMA wal_checkpoint(TRUNCATE)"]
+            .map(str::to_owned)
+            .to_vec(),
+        Engine::MySql => MOVING
+            .map(|table| format!("ALTER TABLE {} FORCE", table.name))
+            .to_vec(),
+    };
+    let database = database.clone();
+    tokio::spawn(async move {
+        for text in statements {
+            vacuum(database.clone(), text, Speed::Full).await;
+        }
+    });
+}
+
 async fn vacuum(database: Database, text: String, speed: Speed) {
     let inner = &database.inner;
     let _turn = inner.vacuum.lock().await;

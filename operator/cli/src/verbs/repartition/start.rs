@@ -293,6 +293,12 @@ fn risks(observed: &Observation, movement: &Movement, options: &StartOptions) ->
         let reverse = move_warnings::unflushed(causes(), target, source);
         risks.extend(reverse.map(|risk| format!("in a rollback: {risk}")));
     }
+    if observed
+        .told_of(target)
+        .any(|database| database.shares_disk_with.contains(source))
+    {
+        risks.push(move_warnings::shared_disk(source, target));
+    }
     risks
 }
 

@@ -300,6 +300,25 @@ fn plan_warns_if_the_database_that_keeps_the_slots_never_flushes() {
 }
 
 #[test]
+fn plan_warns_of_a_move_within_one_disk() {
+    let warns = |neighbour: &str| {
+        let mut observed = healthy();
+        for database in &mut observed.nodes[0].reply.as_mut().unwrap().databases {
+            database.shares_disk_with = vec![neighbour.to_owned()];
+        }
+        let request = Request::move_to(&observed, 0, Destination::New("d1".into())).unwrap();
+        let lines = start::details(
+            &observed,
+            &request,
+            &StartOptions::default(),
+            &Estimate::default(),
+        );
+        lines.concat().contains("d1 shares its disk with d0")
+    };
+    assert!(warns("d0") && !warns("d2"));
+}
+
+#[test]
 fn older_local_cluster_accepts_only_a_plain_split() {
     let check = |level, options: StartOptions| {
         let mut observed = healthy();

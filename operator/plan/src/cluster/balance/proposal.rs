@@ -232,6 +232,10 @@ impl<'a> Inputs<'a> {
         let causes = causes.map(|(code, detail)| (code.as_str(), detail.as_str()));
         let mut risks = Vec::new();
         risks.extend(move_warnings::unflushed(causes, &step.source, &step.target));
+        let pair = (step.source.clone(), step.target.clone());
+        if reports().any(|report| report.shared_disks.contains(&pair)) {
+            risks.push(move_warnings::shared_disk(&step.source, &step.target));
+        }
         risks
     }
 

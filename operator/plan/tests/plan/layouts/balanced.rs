@@ -184,6 +184,14 @@ fn plan_warns_of_a_target_that_never_flushes() {
 }
 
 #[test]
+fn plan_warns_of_a_move_within_one_disk() {
+    let mut world = World::balanced(3, json!({"approval": "Manual"}));
+    world.leader().shared_disks.push(("d0".into(), "d1".into()));
+    let warnings = world.rests(State::AwaitingApproval, "").plan.unwrap().warnings;
+    assert!(warnings.concat().contains("frees no disk"), "{warnings:?}");
+}
+
+#[test]
 fn overfull_database_is_degraded_until_a_plan_has_relieved_it() {
     let mut world = World::balanced(1, Value::Null);
     world.database(0).capacity = Some("100Gi".into());
