@@ -2,8 +2,8 @@
 
 use crate::layers::Layers;
 use crate::{
-    balance, gauges, journal_trim, migrations, reachability, recorded_settings, rewind, row_expiry,
-    storage_key, watchers,
+    balance, gauges, journal_trim, migrations, reachability, recorded_settings, repartition, rewind,
+    row_expiry, storage_key, watchers,
 };
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -40,6 +40,8 @@ pub(crate) fn list() -> Vec<Task> {
             .runs(|node| reachability::hand_over_leadership(node)),
         Task::periodic("rewind grace", "Confirms rewinds after their grace period")
             .runs(|node| rewind::confirm_after_grace(node)),
+        Task::periodic("abandoned copies", "Deletes copies that ended moves have left")
+            .runs(|node| repartition::abandoned::run(node)),
         Task::periodic("recorded settings", "Records new protecting settings")
             .runs(|node| recorded_settings::run(node)),
         Task::periodic("storage key file", "Loads new storage keys")

@@ -138,7 +138,10 @@ pub(crate) async fn membership_events(
 pub(crate) async fn control(node: Arc<Layers>) {
     let mut view = node.control.view();
     loop {
-        let map = view.borrow_and_update().state.map.clone();
+        let seen = Arc::clone(&view.borrow_and_update());
+        let holders = crate::repartition::abandoned::holders(&seen.state);
+        node.databases.set_unserved_copies(holders);
+        let map = seen.state.map.clone();
         if let Some(map) = map.and_then(|map| node.databases.adopt(map)) {
             node.engine.post(Input::Map(map));
         }

@@ -103,6 +103,8 @@ pub enum Component {
     Links,
     /// The kinds of request that keep failing. It follows the components whose problems can explain that.
     Requests,
+    /// The copies that ended repartitions could not delete.
+    AbandonedCopies,
     /// The flush settings of a database's server. It is last, so that its lasting warning hides no problem.
     Durability(String),
 }
@@ -190,6 +192,7 @@ impl fmt::Display for Component {
             Self::Reachability => formatter.write_str("reachability"),
             Self::Links => formatter.write_str("peer links"),
             Self::Requests => formatter.write_str("requests"),
+            Self::AbandonedCopies => formatter.write_str("abandoned copies"),
             Self::Drain => formatter.write_str("drain"),
             Self::Commits(name) => write!(formatter, "commits of database {name}"),
             Self::Durability(name) => write!(formatter, "durability of database {name}"),

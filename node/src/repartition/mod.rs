@@ -4,6 +4,7 @@
 //! The coordinator state machine (`tim_core::repartition`) chooses the next step, and `repartition::run_step`
 //! runs it. The control group stores the progress, so that the next leader can continue.
 
+pub(crate) mod abandoned;
 mod coordinator;
 mod driver;
 mod durable;

@@ -156,7 +156,7 @@ fn reason(held: &Repartition, failure: Option<String>) -> Option<String> {
     match phase {
         Phase::Undoing(Ending::Failed(reason)) | Phase::Ended(Ending::Failed(reason)) => Some(reason.clone()),
         Phase::Ended(_) if held.progress.target_abandoned => Some(format!(
-            "{} database {} may still hold a partial copy, which the next repartition into it deletes",
+            "{} database {} kept failing, so the nodes delete its partial copy once it works again",
             causes::TARGET_UNREACHABLE.code,
             plan.target
         )),

@@ -122,6 +122,7 @@ mod hostility {
 mod operation {
     //! What a cluster stands on, and how it is watched.
 
+    mod abandoned_copies;
     mod backups;
     mod certificates;
     mod clones;

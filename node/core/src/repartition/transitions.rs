@@ -188,8 +188,8 @@ impl Running {
             (phase, Some(reason)) if phase.can_cancel() && !self.cancel => {
                 self.enter(Phase::Undoing(Ending::Failed(reason)));
             }
-            // The source is unmarked and serves the range. A later repartition to this target deletes what is
-            // left.
+            // The source is unmarked and serves the range. The leader deletes what is left when the target
+            // works again.
             (Phase::Undoing(ending), _) if self.position.first_part_done && gives_up => {
                 self.progress.target_abandoned = true;
                 self.enter(Phase::Ended(ending));

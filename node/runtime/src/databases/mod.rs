@@ -113,6 +113,8 @@ pub struct Databases {
     map: ArcSwap<PartitionMap>,
     /// See [`Self::missing_ranges`].
     missing: parking_lot::Mutex<BTreeSet<Slot>>,
+    /// See [`Self::has_unserved_copy`].
+    unserved_copies: parking_lot::Mutex<BTreeSet<DatabaseName>>,
     /// Notified to refresh the map, as when a fence has refused an operation.
     pub need_map: Arc<Notify>,
     /// Notified to probe all databases at once.
@@ -212,6 +214,7 @@ impl Databases {
             index: Index::new(Arc::clone(&map)).into(),
             map: ArcSwap::new(map),
             missing: parking_lot::Mutex::default(),
+            unserved_copies: parking_lot::Mutex::default(),
             need_map: Arc::default(),
             need_probe: Notify::new(),
             settled: Notify::new(),

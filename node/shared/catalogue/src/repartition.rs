@@ -353,6 +353,16 @@ causes! {
         severity: Retried,
     }
 
+    COPY_ABANDONED = "TIM-R136" {
+        name: "repartition_copy_abandoned",
+        reason: "CopyAbandoned",
+        what: "A database may still hold the copy of a cancelled or failed repartition.",
+        why: "It kept failing when the repartition ended, so the copy could not be deleted.",
+        meaning: "Messaging continues. The nodes delete the copy when the database works again, and no account deletion completes until then.",
+        remedy: "restore the database; or destroy its data, and remove it from spec.databases",
+        severity: Retried,
+    }
+
     UNEVEN = "TIM-R140" {
         name: "repartition_uneven",
         reason: "Uneven",

@@ -14,6 +14,7 @@
 //!   changes being recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the
 //!   rollback window.
 
+mod abandoned;
 mod change_capture;
 mod changes;
 mod checkpoint;
@@ -52,6 +53,7 @@ use crate::sql::transaction::Transaction;
 pub use crate::sql::disk::DiskId;
 pub use crate::sql::durability::LogFlush;
 pub use crate::sql::standbys::Standbys;
+pub use abandoned::clean_abandoned;
 pub(crate) use compatibility::check_known_schema;
 pub use count::{Estimate, copied_rows, estimate_range, estimate_rows};
 pub use cutover::reopen_closing;
@@ -59,7 +61,9 @@ pub use open::finish_move;
 pub use recovery::{highest_term, raise_terms, reconcile};
 pub use reserve::Reserve;
 pub(crate) use rewind::abort_repartitions_in;
-pub use rewind::{FenceRepair, abort_repartitions, clean_leftover, current_fences, leftovers, repair_fence};
+pub use rewind::{
+    FenceRepair, abort_repartitions, clean_leftover, current_fences, is_discarded, leftovers, repair_fence,
+};
 pub use vacuum::{reclaim_space, shrink_files};
 
 /// Attempts to find a fence that is being split concurrently.

@@ -224,6 +224,9 @@ impl Erasure {
         for identity in identities {
             databases.erase_from_identity(&identity, account).await?;
         }
+        if databases.has_unserved_copy() {
+            return Err(Stopped::Waiting("the deletion of an abandoned copy"));
+        }
         let id = if frees_id(&self.accounts, deletion) {
             DeletedId::Free
         } else {

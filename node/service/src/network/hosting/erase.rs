@@ -40,6 +40,7 @@ impl Addresses {
         }
         if databases.remove_devices(&account).await? == Removal::Copying
             || databases.remove_reports_about(&account).await? == Removal::Copying
+            || databases.has_unserved_copy()
         {
             return Ok(false);
         }

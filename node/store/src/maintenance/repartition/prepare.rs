@@ -3,12 +3,13 @@
 use tim_core::id::Slot;
 use tim_core::repartition::Done;
 
+use super::abandoned::is_recorded_in_source;
 use super::checkpoint::delete_checkpoints;
 use super::compatibility::check_known_copies;
 use super::delete::{delete_range, restart_cleanups};
 use super::rewind::first_table_with_rows;
 use super::verified::Verified;
-use super::{Move, fence_at, raise_at, refuse};
+use super::{Move, raise_at, refuse};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Fence, FenceState, MAX_OPERATION_BYTES};
 use crate::sql::rows::SlotRange;
@@ -52,6 +53,10 @@ impl Move<'_> {
         let mut replaced = Vec::new();
         for seen in self.overlapping(transaction).await? {
             let fence = raise_at(transaction, seen.from).await?;
+            if fence.is_none() && seen.state == FenceState::Incoming {
+                // The leader has just deleted this abandoned copy.
+                return Ok(Done::Cleaned { finished: false });
+            }
             let Some(mut fence) = fence.filter(|fence| (fence.from, fence.to) == (seen.from, seen.to)) else {
                 return Err(refuse(&plan.target, "the target's fence has changed"));
             };
@@ -112,11 +117,7 @@ impl Move<'_> {
         let Some(other) = &fence.moving else {
             return Ok(true);
         };
-        // A database that has left the cluster is not the source of a running repartition.
-        if let Ok(source) = self.store.database(&other.other)
-            && let Some(source) = fence_at(&source, fence.from).await?
-            && source.belongs_to(&other.operation)
-        {
+        if is_recorded_in_source(self.store, fence).await? {
             return Err(self.not_empty(format!("the copy of repartition {}", other.operation)));
         }
         check_known_copies(transaction, &other.operation).await?;

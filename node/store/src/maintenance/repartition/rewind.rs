@@ -119,6 +119,12 @@ pub async fn abort_repartitions(database: &Database) -> Result<(), StoreError> {
         .await
 }
 
+/// Returns whether a rewind has ended the copy under an `incoming` fence. It may have been served before.
+#[must_use]
+pub fn is_discarded(fence: &Fence) -> bool {
+    fence.belongs_to(DISCARDED)
+}
+
 /// Returns the fences that serve nothing, and still have rows or a copy's checkpoints.
 pub async fn leftovers(database: &Database) -> Result<Vec<Fence>, StoreError> {
     database
