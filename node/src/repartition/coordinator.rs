@@ -99,6 +99,7 @@ impl Coordination {
                     tasks.spawn(trace.scope(is_sampled, work));
                 }
             }
+            steps.release_unused_space();
             let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {
                 Duration::from_millis(deadline.since_ms(clock::now())).min(SLEEP_MAX)
             });

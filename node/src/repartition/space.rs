@@ -56,6 +56,10 @@ impl TargetSpace {
             .await
     }
 
+    pub(super) fn release_if_unused(&mut self) {
+        self.reserve.release_if_unused();
+    }
+
     /// Takes a step's error, if it has failed. Returns why the repartition must fail, if it must.
     pub(super) fn observe(&mut self, plan: &Plan, step: &Step, error: Option<&StoreError>) -> Option<String> {
         let competes = self.serves_chat && adds_rows(plan, step);

@@ -120,6 +120,13 @@ impl Steps {
         result
     }
 
+    /// Releases the target's reserve if no step has needed it for a while.
+    pub(super) fn release_unused_space(&self) {
+        if let Ok(mut space) = self.space.try_lock() {
+            space.release_if_unused();
+        }
+    }
+
     fn is_rate_limited(&self, step: &Step) -> bool {
         *step == Step::CopyChunk && self.state.lock().is_limited
     }

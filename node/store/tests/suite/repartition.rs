@@ -9,6 +9,7 @@ mod fixture;
 mod merge;
 mod over_earlier_moves;
 mod recovery;
+mod reserve;
 mod rewind;
 mod rollback;
 mod sampling;

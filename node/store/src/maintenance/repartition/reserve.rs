@@ -19,12 +19,16 @@ const BYTES_MIN: u64 = 64 << 20;
 const BYTES_MAX: u64 = 1 << 30;
 /// What [`GROW`] adds: 2,048 pages with one row each.
 const STEP_BYTES: u64 = 16 << 20;
-/// How often a complete reserve is checked, and a missing one is retried.
+/// How often a complete reserve is checked and frozen, and a missing one is retried.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const UNUSED_MAX: Duration = Duration::from_mins(10);
 
 const SIZE: &str = "SELECT pg_database_size(current_database())::text";
 const CREATE: &str = "CREATE TEMPORARY TABLE space_reserve (filler text) WITH (fillfactor = 10)";
 const GROW: &str = "INSERT INTO space_reserve SELECT repeat('x', 1000) FROM generate_series(1, 2048)";
+/// No other session can vacuum a temporary table, so it would hold back the database's oldest transaction ID.
+/// This skips the pages that are already frozen.
+const FREEZE: &str = "VACUUM (FREEZE, TRUNCATE off) space_reserve";
 
 /// The reserve in one database. Dropping it releases the space.
 #[derive(Default)]
@@ -35,6 +39,8 @@ pub struct Reserve {
     bytes: Option<u64>,
     /// Nothing needs to be done before this time.
     next_check: Option<Instant>,
+    /// The last call of [`Self::keep`].
+    used: Option<Instant>,
 }
 
 impl Reserve {
@@ -47,6 +53,7 @@ impl Reserve {
     /// [`StoreError::DiskFull`] if it does not fit, and [`StoreError::Unreachable`] during an outage.
     #[tim_macros::boxed]
     pub async fn keep(&mut self, database: &Database) -> Result<bool, StoreError> {
+        self.used = Some(Instant::now());
         if let Target::Sqlite(path) = &database.inner.dsn.target
             && let Ok(disk) = rustix::fs::statvfs(path.as_path())
             && disk.f_bavail.saturating_mul(disk.f_frsize) < BYTES_MIN
@@ -85,19 +92,27 @@ impl Reserve {
         self.next_check = None;
     }
 
+    /// Releases the reserve if nothing has called [`Self::keep`] for a while, as during a pause. It would
+    /// otherwise not be frozen. The next call creates it again.
+    pub fn release_if_unused(&mut self) {
+        if self.used.is_some_and(|used| used.elapsed() >= UNUSED_MAX) {
+            self.held = None;
+            self.next_check = None;
+        }
+    }
+
     /// Returns whether nothing is left to do. An error or a cancellation closes the session.
     async fn advance(&mut self, database: &Database) -> Result<bool, DriverError> {
-        let Some((mut session, size)) = self.held.take() else {
+        let Some((mut session, mut size)) = self.held.take() else {
             return self.create(database).await;
         };
         let is_complete = Some(size) >= self.bytes;
-        let (text, added) = if is_complete {
-            ("SELECT 1", 0)
-        } else {
-            (GROW, STEP_BYTES)
-        };
-        session.run(text).await?;
-        self.held = Some((session, size + added));
+        if !is_complete {
+            session.run(GROW).await?;
+            size += STEP_BYTES;
+        }
+        session.run(FREEZE).await?;
+        self.held = Some((session, size));
         Ok(is_complete)
     }
 
