@@ -387,9 +387,9 @@ causes! {
         name: "repartition_target_lost_rows",
         reason: "TargetLostRows",
         what: "A table in the target has lost rows since the cutover.",
-        why: "The table was emptied or replaced, and lacks most of a sample of the rows that the source still has.",
+        why: "The table was emptied or replaced, and lacks most of a sample of the rows that the source still has. Retention or account deletion, followed by a rebuild of the table, looks the same.",
         meaning: "The cleanup waits, because the source's rows may be the only ones.",
-        remedy: "copy the missing rows from the source; or, to give them up, run DELETE FROM tim_copy WHERE operation LIKE '/verified/%' in the target",
+        remedy: "if the table was only rebuilt, run DELETE FROM tim_copy WHERE operation LIKE '/verified/%' in the target, which gives the missing rows up; copy them from the source only after a real loss, because that also restores deleted messages",
         severity: Stays,
     }
 
