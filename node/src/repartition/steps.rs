@@ -38,6 +38,8 @@ pub(super) struct Steps {
 struct State {
     /// When the current write pause began.
     closed: Option<Instant>,
+    /// The database error that has aborted the latest cutover. It explains the delay until the next one.
+    cutover_error: Option<String>,
     /// The estimate and the checkpoints have been queried.
     counted: bool,
     /// Consecutive timeouts.
@@ -92,6 +94,7 @@ impl Steps {
         let result = match tokio::time::timeout(limit, self.execute(plan, term, step)).await {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
+                self.note_cutover_error(step, &result);
                 let filled = self.space.lock().await.observe(plan, step, result.as_ref().err());
                 filled.map_or_else(|| step_result(result), |reason| Err(StepError::Never(reason)))
             }
@@ -125,6 +128,17 @@ impl Steps {
         if let Ok(mut space) = self.space.try_lock() {
             space.release_if_unused();
         }
+    }
+
+    /// Only a cutover reads every table, so the steps between two attempts would not show its error.
+    fn note_cutover_error(&self, step: &Step, result: &Result<Done, StoreError>) {
+        let reason = match (step, result) {
+            (Step::Move { .. }, Err(error)) => Some(repartition::failure_reason(error)),
+            (Step::Close { .. } | Step::Move { .. } | Step::OpenTarget | Step::UnmarkSource, _) => None,
+            _ => return,
+        };
+        self.state.lock().cutover_error =
+            reason.filter(|reason| !reason.starts_with(causes::STEP_TIMED_OUT.code));
     }
 
     fn is_rate_limited(&self, step: &Step) -> bool {
@@ -284,9 +298,11 @@ impl Steps {
         let delay = self.state.lock().delay.take();
         let is_scanning = matches!(step, Step::CopyChunk | Step::Verify { .. } | Step::DrainChanges);
         let delay = delay.or_else(|| self.state.lock().ignored_lag.clone().filter(|_| is_scanning));
+        let cutover_error = self.state.lock().cutover_error.clone();
+        let exceeded = aborted.then(|| pause_exceeded(self.max_pause));
         self.recorder.update(|measured| {
             measured.failure = None;
-            if let Some(reason) = aborted.then(|| pause_exceeded(self.max_pause)).or(delay) {
+            if let Some(reason) = cutover_error.or(exceeded).or(delay) {
                 measured.fail(&reason);
             }
             if let Some(closed) = closed {

@@ -73,6 +73,32 @@ async fn replace_endless_split(control: &mut Control) -> Repartition {
     until_phase(control, "second", RepartitionPhase::Succeeded).await
 }
 
+#[tim_macros::scenario]
+async fn cutover_that_lacks_a_table_names_it() {
+    let cluster = cluster(1).await;
+    cluster.friends("alice", "bob").await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let manual = StartRepartitionRequest {
+        manual_cutover: true,
+        ..split_request("split", 1, 0)
+    };
+    assert_eq!(start(&mut control, manual).await, None);
+    until_phase(&mut control, "split", RepartitionPhase::ReadyToCutOver).await;
+    let source = cluster.directory.path().join("data/d0.db");
+    sqlite::query(&source, "ALTER TABLE tim_room_member RENAME TO renamed");
+    let approval = UpdateRepartitionRequest {
+        approved: true,
+        ..settings("split")
+    };
+    assert_eq!(update(&mut control, approval).await, None);
+    let is_delayed =
+        |found: &Repartition| found.n_cutovers > 0 && found.phase() == RepartitionPhase::CatchingUp;
+    let cause = until(&mut control, "split", is_delayed).await.cause.unwrap();
+    assert!(cause.detail.contains("tim_room_member"), "{cause:?}");
+    sqlite::query(&source, "ALTER TABLE renamed RENAME TO tim_room_member");
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+}
+
 /// On real time, because a cutover takes no virtual time and would meet its limit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
