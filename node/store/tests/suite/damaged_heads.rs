@@ -2,8 +2,9 @@
 
 use tim_core::conversation::{ConversationOutcome, Operation};
 use tim_core::id::Seq;
-use tim_store::append;
+use tim_store::{StoreError, append};
 
+use crate::replication::site::{Site, now_ns};
 use crate::support::{
     Engine, Fresh, NOW_NS, Pair, Raw, append_one, on_every_engine, state_of, stored, submission,
 };
@@ -12,6 +13,7 @@ on_every_engine!(
     head_behind_the_entries_is_raised,
     lost_row_is_rebuilt_without_its_friendship,
     repair_leaves_the_rest_of_the_batch_alone,
+    event_beyond_the_head_fails_as_damage_and_not_as_contention,
 );
 
 fn assert_conflict(outcome: &ConversationOutcome) {
@@ -79,4 +81,26 @@ async fn repair_leaves_the_rest_of_the_batch_alone(engine: Engine) {
     assert_conflict(&outcomes[0]);
     assert_eq!(stored(&outcomes[1]), [Seq(3)]);
     assert_eq!(state_of(&database, &damaged).await.head, Seq(2));
+}
+
+async fn event_beyond_the_head_fails_as_damage_and_not_as_contention(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let site = Site::open(&fresh, 1).await.replicating(&[2]);
+    let pair = Pair::new("alice", "bob");
+    for (sender, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
+        site.send(submission(&pair, sender, peer, Operation::AddFriend, b""))
+            .await;
+    }
+    site.send(pair.message(b"lost")).await;
+    assert_eq!(append::recent_damage(&site.database), None);
+    let damage = "DELETE FROM tim_message WHERE seq = 3; UPDATE tim_conversation SET head = 2";
+    Raw::open(&fresh).await.run(damage).await;
+
+    let batch = site.batch(vec![pair.message(b"text")]).await;
+    let error = append::commit(&site.database, &[batch], now_ns())
+        .await
+        .unwrap_err();
+    assert!(matches!(error, StoreError::DamagedRow { .. }), "{error}");
+    let report = append::recent_damage(&site.database).unwrap();
+    assert!(report.observed().contains("events up to 3"), "{report}");
 }
