@@ -38,6 +38,8 @@ pub struct Records {
     pub without_group: BTreeSet<String>,
     /// Replace those of one user's tokens.
     pub users: BTreeMap<&'static str, Value>,
+    /// Further claims in one user's user info.
+    pub user_info: BTreeMap<&'static str, Value>,
     /// The description of a refused grant.
     pub description: Option<&'static str>,
     /// Whether a revocation ends all of the user's tokens, as at Google.
@@ -208,7 +210,11 @@ async fn user_info(State(provider): State<Provider>, headers: HeaderMap) -> Json
         .to_str()
         .unwrap()
         .trim_start_matches("Bearer ");
-    Json(json!({"sub": user, "groups": [provider.records().group_of(user)]}))
+    let records = provider.records();
+    let mut info = records.user_info.get(user).cloned().unwrap_or_default();
+    info["sub"] = json!(user);
+    info["groups"] = json!([records.group_of(user)]);
+    Json(info)
 }
 
 async fn firewall(State(provider): State<Provider>, request: Request, next: Next) -> Response {

@@ -3,7 +3,7 @@
 use super::authenticated::Authenticated;
 use super::callback::Callback;
 use super::features::stores_sign_ons;
-use super::jwt::{Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused, unverified_claims};
+use super::jwt::{Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused};
 use super::passwords::flags;
 use super::requester::{LoginLimits, Secret};
 use super::sign_on::{Links, Providers, is_reassignable};
@@ -11,11 +11,13 @@ use super::{LoginName, Requester};
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use std::sync::Arc;
+use tim_catalogue::Report;
+use tim_catalogue::protocol::SIGN_ON_REFUSED;
 use tim_core::device::sign_on;
 use tim_core::id::AccountId;
 use tim_core::proof::Proof;
 use tim_node_runtime::Runtime;
-use tim_wire::TimAuth;
+use tim_wire::{ErrorCode, TimAuth};
 
 /// Decides which account a JWT opens.
 #[derive(Debug)]
@@ -39,8 +41,8 @@ impl JwtLogins {
         requester: Requester,
     ) -> Result<Option<Authenticated>, Error> {
         self.limits.check_login_limit(requester, Secret::Token)?;
-        let identity = match tokens.identity(token).await {
-            Ok(identity) => identity,
+        let (identity, claims) = match tokens.identity(token).await {
+            Ok(verified) => verified,
             Err(Denied::NoKeys) => {
                 return Err(Error::Unavailable(
                     &tim_catalogue::node::ISSUER_KEYS_UNREADABLE,
@@ -49,6 +51,17 @@ impl JwtLogins {
             }
             // No guess: many clients behind one address resend expired tokens when a node restarts.
             Err(Denied::Expired | Denied::LacksClaim) => return Ok(None),
+            Err(Denied::Unverified(key, claim)) => {
+                let detail = format!("{key} of the JWT section needs a verified claim, but {claim}");
+                self.providers
+                    .refusals
+                    .warn(&Report::new(&SIGN_ON_REFUSED, detail.clone()));
+                // As with an expired token, a password in the same login still counts.
+                if auth.pwd.as_ref().is_some_and(|password| !password.is_empty()) {
+                    return Ok(None);
+                }
+                return Err(Error::refused(ErrorCode::Token, &SIGN_ON_REFUSED, detail));
+            }
             Err(Denied::Wrong) => {
                 self.limits.count_failed_login(requester, Secret::Token);
                 return Ok(None);
@@ -70,10 +83,10 @@ impl JwtLogins {
             return Err(Error::RejectedByCallback);
         }
         let account = self
-            .account_of_jwt(tokens, token, &identity, name)
+            .account_of_jwt(tokens, &claims, &identity, name)
             .await?
             .ok_or_else(wrong)?;
-        if self.is_jwt_revoked(tokens, token, &account).await? {
+        if self.is_jwt_revoked(tokens, &claims, &account).await? {
             return Ok(None);
         }
         Ok(Some(Authenticated {
@@ -87,7 +100,7 @@ impl JwtLogins {
     async fn account_of_jwt(
         &self,
         tokens: &Tokens,
-        token: &str,
+        claims: &Claims,
         identity: &Identity,
         name: LoginName,
     ) -> Result<Option<AccountId>, Error> {
@@ -99,7 +112,7 @@ impl JwtLogins {
                 .await?
                 .then_some(name.id));
         };
-        let person = tokens.person(token);
+        let person = tokens.person(claims);
         let linked = match self.links.linked_account(&linkable).await? {
             None => self.links.follow_person(&linkable, &person).await?,
             linked => linked,
@@ -157,12 +170,17 @@ impl JwtLogins {
 
     /// Returns whether a verified token stems from an authentication that the account has revoked since.
     #[crate::boxed]
-    async fn is_jwt_revoked(&self, tokens: &Tokens, token: &str, account: &AccountId) -> Result<bool, Error> {
+    async fn is_jwt_revoked(
+        &self,
+        tokens: &Tokens,
+        claims: &Claims,
+        account: &AccountId,
+    ) -> Result<bool, Error> {
         if !self.is_revocable(tokens) {
             return Ok(false);
         }
-        let claims = unverified_claims(token);
-        let authenticated = claim_time(&claims, "auth_time").or(claim_time(&claims, "iat"));
+
+        let authenticated = claim_time(claims, "auth_time").or(claim_time(claims, "iat"));
         let not_before_ms = self
             .runtime
             .databases

@@ -69,19 +69,24 @@ impl Accounts {
             return Ok(None);
         };
         match tokens.identity(text).await {
-            Ok(identity) => {
+            Ok((identity, claims)) => {
                 if let Some(linkable) = self.jwt_logins.linkable(tokens, &identity)
                     && let Some(account) = self.links.linked_account(&linkable).await?
                 {
                     let is_owner = self
                         .links
-                        .admit_person(&account, &linkable, &tokens.person(text))
+                        .admit_person(&account, &linkable, &tokens.person(&claims))
                         .await?;
                     return Ok(is_owner.then(|| account.into()));
                 }
                 Ok(identity.account(&self.runtime.ids, &TimAuth::default()))
             }
-            Err(jwt::Denied::Wrong | jwt::Denied::Expired | jwt::Denied::LacksClaim) => Ok(None),
+            Err(
+                jwt::Denied::Wrong
+                | jwt::Denied::Expired
+                | jwt::Denied::LacksClaim
+                | jwt::Denied::Unverified(..),
+            ) => Ok(None),
             Err(jwt::Denied::NoKeys) => Err(Error::Unavailable(
                 &ISSUER_KEYS_UNREADABLE,
                 "the JWT issuer's keys are unavailable".to_owned(),

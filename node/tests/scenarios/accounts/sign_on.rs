@@ -7,6 +7,7 @@ mod console;
 mod owners;
 mod people;
 mod providers;
+mod unverified;
 
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};

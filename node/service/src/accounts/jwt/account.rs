@@ -1,6 +1,6 @@
 //! The account of a verified token: its ID, and its protection against passwords chosen by someone else.
 
-use super::{Identity, Issuers, Tokens, claim_text, refused, verify};
+use super::{Claims, Identity, Issuers, Tokens, claim_text, refused};
 use crate::accounts::LoginName;
 use crate::accounts::endings::Endings;
 use crate::accounts::passwords::flags;
@@ -54,12 +54,11 @@ fn looks_hashed(id: &str) -> bool {
 
 impl Tokens {
     /// Returns the user behind a verified token.
-    pub(in crate::accounts) fn person(&self, token: &str) -> sign_on::Person {
-        let claims = verify::unverified_claims(token);
-        let name = claim_text(&claims, &self.config.account_claim);
+    pub(in crate::accounts) fn person(&self, claims: &Claims) -> sign_on::Person {
+        let name = claim_text(claims, &self.config.account_claim);
         sign_on::Person {
             // Some access tokens repeat the name there, which says nothing about the person.
-            sub: claim_text(&claims, "sub").filter(|sub| Some(sub) != name.as_ref()),
+            sub: claim_text(claims, "sub").filter(|sub| Some(sub) != name.as_ref()),
             client: self.config.audience.clone(),
             tenant: self
                 .tenant

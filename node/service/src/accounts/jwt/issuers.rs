@@ -36,9 +36,9 @@ impl Issuers {
         if self.0.own.is_empty() {
             return self.0.cluster.as_ref();
         }
-        let claims = verify::unverified_claims(token);
+        let addressee = verify::Addressee::of(token);
         let mut candidates = self.of(domain).into_iter().chain(self.0.all().flatten());
-        let named = candidates.find(|tokens| verify::is_addressed_to(&tokens.config, &claims));
+        let named = candidates.find(|tokens| addressee.is(&tokens.config));
         named.or(self.0.cluster.as_ref())
     }
 }

@@ -8,7 +8,7 @@ mod verify;
 
 use crate::outgoing::Outgoing;
 pub(super) use account::{IssuerAccounts, login_name};
-pub(crate) use claims::{Claims, claim, claim_text, claim_time, missing_claim};
+pub(crate) use claims::{Claims, Unverified, claim_text, claim_time, missing_claim};
 pub(super) use issuers::Issuers;
 use keys::{KeySet, Known, Need, Store};
 use parking_lot::Mutex;
@@ -22,8 +22,8 @@ use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
+use verify::Refusal;
 pub use verify::name_in_token;
-pub(super) use verify::unverified_claims;
 
 /// The member of `events` that makes a token a logout token.
 pub(crate) const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
@@ -41,6 +41,8 @@ pub(crate) enum Denied {
     Expired,
     /// The issuer has signed it, but its user lacks a required claim.
     LacksClaim,
+    /// The issuer has signed it, but has not verified the claim that this key of the JWT section needs.
+    Unverified(&'static str, Unverified),
     /// The issuer's keys cannot be read.
     NoKeys,
 }
@@ -103,7 +105,7 @@ impl Tokens {
 
     /// Returns whether a token claims this issuer and audience.
     pub(crate) fn is_addressed_by(&self, token: &str) -> bool {
-        verify::is_addressed_to(&self.config, &unverified_claims(token))
+        verify::Addressee::of(token).is(&self.config)
     }
 
     /// Verifies a token's signature, issuer and audience, but not its times.
@@ -116,9 +118,9 @@ impl Tokens {
             .ok_or(Denied::Wrong)
     }
 
-    /// Verifies a token and returns its user.
+    /// Verifies a token and returns its user and its claims.
     #[crate::boxed]
-    pub(crate) async fn identity(&self, token: &str) -> Result<Identity, Denied> {
+    pub(crate) async fn identity(&self, token: &str) -> Result<(Identity, Claims), Denied> {
         let header = verify::header(&self.config, token).map_err(wrong)?;
         let keys = self.keys(header.key_id.as_deref()).await?;
         let now = clock::wall_ms() / 1_000;
@@ -126,11 +128,15 @@ impl Tokens {
             required_claims: self.required_claims()?,
             ..self.config.clone()
         };
-        let mut identity = verify::identity(&config, &keys, &header, token, now).map_err(wrong)?;
+        let (mut identity, claims) = match verify::identity(&config, &keys, &header, token, now) {
+            Ok(verified) => verified,
+            Err(Refusal::Check(reason)) => return Err(wrong(reason)),
+            Err(Refusal::Unverified(key, claim)) => return Err(Denied::Unverified(key, claim)),
+        };
         if let Some(tenant) = self.tenant.as_ref().filter(|tenant| !tenant.as_str().is_empty()) {
             identity.domain = Some(tenant.as_str().to_owned());
         }
-        Ok(identity)
+        Ok((identity, claims))
     }
 
     fn grant(&self) -> Grant<'_> {

@@ -1,6 +1,6 @@
 //! Verifies a token's signature and claims. It does no I/O and reads no clock.
 
-use super::claims::{Claims, claim_text, missing_claim};
+use super::claims::{Claims, Unverified, claim_text, missing_claim};
 use super::keys::Known;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,12 +10,54 @@ use tim_config::{JsonWebTokens, JwtAlgorithm};
 
 pub(super) const EXPIRED: &str = "exp is missing or in the past";
 pub(super) const LACKS_CLAIM: &str = "a claim of accounts.jwt.required_claims has none of its values";
+const NO_NAME: &str =
+    "the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer";
+const NO_DOMAIN: &str =
+    "the claim set in accounts.jwt.domain_claim is not a string of 1 to 256 bytes or a 64-bit integer";
 
 /// The user that a token names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub name: String,
     pub domain: Option<String>,
+}
+
+/// Why a token's signature or claims are refused.
+#[derive(Debug)]
+pub(super) enum Refusal {
+    /// The failed check.
+    Check(&'static str),
+    /// The key of the JWT section that needs the claim, and the claim.
+    Unverified(&'static str, Unverified),
+}
+
+impl From<&'static str> for Refusal {
+    fn from(check: &'static str) -> Self {
+        Self::Check(check)
+    }
+}
+
+/// The issuer and audience that a token claims. They select the keys that verify it, and decide nothing else.
+pub(super) struct Addressee {
+    issuer: Option<Value>,
+    audience: Option<Value>,
+}
+
+impl Addressee {
+    /// Decodes them without any check. A malformed token has neither.
+    pub(super) fn of(token: &str) -> Self {
+        let json = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
+        let mut payload: Map<String, Value> =
+            serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
+        Self {
+            issuer: payload.remove("iss"),
+            audience: payload.remove("aud"),
+        }
+    }
+
+    pub(super) fn is(&self, config: &JsonWebTokens) -> bool {
+        is_issuer(config, self.issuer.as_ref()) && has_audience(config, self.audience.as_ref())
+    }
 }
 
 /// The header fields that select a token's key.
@@ -72,69 +114,65 @@ pub(super) fn signed_claims(keys: &Known, header: &Header, token: &str) -> Resul
         signature.validate_aud = false;
         signature.required_spec_claims.clear();
         let token = jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature);
-        token.ok().map(|token| token.claims)
+        token.ok().map(|token| Claims::of_signed_token(token.claims))
     });
     claims.ok_or("the signature does not match any issuer key with this kid and algorithm")
 }
 
-/// Verifies the signature and then the claims, and returns the user. `now` is in Unix seconds. The error
-/// names the failed check.
+/// Verifies the signature and then the claims, and returns the user with them. `now` is in Unix seconds.
 pub(super) fn identity(
     config: &JsonWebTokens,
     keys: &Known,
     header: &Header,
     token: &str,
     now: i64,
-) -> Result<Identity, &'static str> {
+) -> Result<(Identity, Claims), Refusal> {
     let claims = signed_claims(keys, header, token)?;
     check(config, &claims, now)?;
-    let text = |claim: &str| claim_text(&claims, claim);
+    let lacking = |key: &'static str, claim: &str, check: &'static str| match claims.unverified(claim) {
+        Some(unverified) => Refusal::Unverified(key, unverified),
+        None => Refusal::Check(check),
+    };
+    if let Some(claim) = missing_claim(&config.required_claims, &claims) {
+        return Err(lacking("required_claims", claim, LACKS_CLAIM));
+    }
+    let text = |key, claim: &str, check| claim_text(&claims, claim).ok_or_else(|| lacking(key, claim, check));
     let domain = match config.domain_claim.as_str() {
         "" => None,
-        claim => Some(
-            text(claim)
-                .ok_or("the claim set in accounts.jwt.domain_claim is not a string of 1 to 256 bytes or a 64-bit integer")?,
-        ),
+        claim => Some(text("domain_claim", claim, NO_DOMAIN)?),
     };
-    Ok(Identity {
-        name: text(&config.account_claim)
-            .ok_or("the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer")?,
-        domain,
-    })
+    let name = text("account_claim", &config.account_claim, NO_NAME)?;
+    Ok((Identity { name, domain }, claims))
 }
 
 /// Returns the name in a valid token that is signed with a shared secret. It lets the fuzzer run both steps
 /// without a key source.
 pub fn name_in_token(config: &JsonWebTokens, secret: &[u8], token: &str, now: i64) -> Option<String> {
     let header = header(config, token).ok()?;
-    let identity = identity(config, &Known::secret(secret), &header, token, now).ok()?;
+    let (identity, _) = identity(config, &Known::secret(secret), &header, token, now).ok()?;
     Some(identity.name)
 }
 
-/// Decodes the claims without any check, to select the issuer that verifies them. A malformed token has none.
-pub(in crate::accounts) fn unverified_claims(token: &str) -> Map<String, Value> {
-    let json = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
-    serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default()
-}
-
 /// Returns whether `iss` and `aud` match.
-pub(super) fn is_addressed_to(config: &JsonWebTokens, claims: &Map<String, Value>) -> bool {
-    issuer_and_audience(config, claims) == (true, true)
+pub(super) fn is_addressed_to(config: &JsonWebTokens, claims: &Claims) -> bool {
+    is_issuer(config, claims.get("iss")) && has_audience(config, claims.get("aud"))
 }
 
-fn issuer_and_audience(config: &JsonWebTokens, claims: &Map<String, Value>) -> (bool, bool) {
-    let is = |value: &Value, wanted: &str| value.as_str() == Some(wanted);
-    let issued = claims.get("iss").is_some_and(|issuer| is(issuer, &config.issuer));
-    let for_us = claims.get("aud").is_some_and(|audience| match audience {
-        Value::Array(all) => all.iter().any(|one| is(one, &config.audience)),
-        one => is(one, &config.audience),
-    });
-    (issued, for_us)
+fn is_issuer(config: &JsonWebTokens, issuer: Option<&Value>) -> bool {
+    issuer.is_some_and(|issuer| *issuer == config.issuer)
 }
 
-/// Checks `iss`, `aud`, `exp`, `nbf` and the required claims.
-fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Result<(), &'static str> {
-    let (issued, for_us) = issuer_and_audience(config, claims);
+fn has_audience(config: &JsonWebTokens, audience: Option<&Value>) -> bool {
+    audience.is_some_and(|audience| match audience {
+        Value::Array(all) => all.iter().any(|one| *one == config.audience),
+        one => *one == config.audience,
+    })
+}
+
+/// Checks `iss`, `aud`, `exp` and `nbf`, and refuses a logout token.
+fn check(config: &JsonWebTokens, claims: &Claims, now: i64) -> Result<(), &'static str> {
+    let issued = is_issuer(config, claims.get("iss"));
+    let for_us = has_audience(config, claims.get("aud"));
     let leeway = i64::try_from(config.leeway_seconds).unwrap_or(0);
     let time = |claim: &str| claims.get(claim).map(|time| time.as_f64().unwrap_or(f64::NAN));
     // Whole seconds are exact in an `f64`. A claim that is not a number is NaN and fails its comparison.
@@ -149,10 +187,6 @@ fn check(config: &JsonWebTokens, claims: &Map<String, Value>, now: i64) -> Resul
         (
             time("nbf").is_none_or(|begin| begin <= earliest),
             "nbf is in the future",
-        ),
-        (
-            missing_claim(&config.required_claims, claims).is_none(),
-            LACKS_CLAIM,
         ),
         (
             claims
@@ -197,7 +231,10 @@ mod tests {
         let config = config();
         let keys = Known::secret(b"secret");
         let header = header(&config, token)?;
-        identity(&config, &keys, &header, token, NOW)
+        match identity(&config, &keys, &header, token, NOW) {
+            Ok((identity, _)) => Ok(identity),
+            Err(Refusal::Check(reason) | Refusal::Unverified(reason, _)) => Err(reason),
+        }
     }
 
     #[test]
@@ -225,15 +262,17 @@ mod tests {
             ("sub", json!("")),
             ("sub", json!("a".repeat(257))),
             ("sub", json!(1.1e20)),
+            ("sub_verified", json!(false)),
             ("org", Value::Null),
+            ("org_verified", json!(false)),
             ("events", json!({(super::super::LOGOUT_EVENT): {}})),
         ] {
             let mut claims = claims();
             claims[claim] = value.clone();
             let reason = looked_at(&token(Algorithm::HS256, b"secret", &claims)).unwrap_err();
             let named = match claim {
-                "sub" => "account_claim",
-                "org" => "domain_claim",
+                "sub" | "sub_verified" => "account_claim",
+                "org" | "org_verified" => "domain_claim",
                 "events" => "logout token",
                 claim => claim,
             };

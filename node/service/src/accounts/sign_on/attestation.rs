@@ -4,7 +4,6 @@ use super::SignOn;
 use super::provider::Provider;
 use crate::accounts::jwt::{Claims, claim_text};
 use crate::error::Error;
-use serde_json::Value;
 use tim_catalogue::Report;
 use tim_catalogue::node::PROVIDER_FAILS;
 use tim_core::border::account::profile::Attested;
@@ -18,12 +17,8 @@ fn display_name(provider: &Provider, claims: &Claims) -> Option<String> {
     (!name.is_empty()).then(|| name.chars().take(NAME_CHARACTERS_MAX).collect())
 }
 
-/// Returns the user's handle, unless the provider says that it has not verified it.
 pub(super) fn handle(provider: &Provider, claims: &Claims) -> Option<String> {
-    let claim = &provider.config.handle_claim;
-    let verified = claims.get(&format!("{claim}_verified"));
-    let is_verified = verified.is_none_or(|flag| *flag == Value::Bool(true) || *flag == "true");
-    claim_text(claims, claim).filter(|handle| is_verified && !handle.contains(char::is_control))
+    claim_text(claims, &provider.config.handle_claim).filter(|handle| !handle.contains(char::is_control))
 }
 
 impl SignOn {
@@ -38,11 +33,14 @@ impl SignOn {
     ) -> Option<String> {
         let config = &provider.config;
         if !config.handle_claim.is_empty() && handle(provider, claims).is_none() {
-            let observed = format!(
-                "a user has no handle, because the claim {} is missing or unverified; check {}",
-                config.handle_claim,
-                config.setting("scope")
-            );
+            let observed = match claims.unverified(&config.handle_claim) {
+                Some(claim) => format!("a user has no handle: {claim}"),
+                None => format!(
+                    "a user has no handle, because the claim {} is missing; check {}",
+                    config.handle_claim,
+                    config.setting("scope")
+                ),
+            };
             self.providers
                 .refusals
                 .warn(&Report::new(&PROVIDER_FAILS, observed));
@@ -90,7 +88,7 @@ impl SignOn {
         if config.lock_name {
             wanted.locked_name = display_name(provider, claims).or(wanted.locked_name);
         }
-        if !config.handle_claim.is_empty() && claims.contains_key(&config.handle_claim) {
+        if !config.handle_claim.is_empty() && claims.mentions(&config.handle_claim) {
             wanted.handle = handle(provider, claims);
         }
         if wanted != known {

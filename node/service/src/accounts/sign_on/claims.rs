@@ -1,6 +1,7 @@
 //! Decides from a provider's tokens who the user is, and whether the user may enter.
 
 use super::client::Granted;
+use super::owners::is_reassignable;
 use super::provider::Provider;
 use super::{Failure, Kind, SignOn, audit};
 use crate::accounts::Requester;
@@ -12,6 +13,8 @@ use tim_wire::{TimAuth, Token};
 
 /// Allowed skew between the clocks of the provider and the node.
 pub(super) const LEEWAY_SECONDS: i64 = 60;
+/// The claims for which OpenID Connect defines a flag. Okta may send that only in the user info.
+const FLAGGED_CLAIMS: [&str; 2] = ["email", "phone_number"];
 
 /// A user whom the provider and this cluster's rules admit.
 pub(super) struct User {
@@ -38,8 +41,8 @@ fn check_id_token(provider: &Provider, claims: &Claims, nonce: Option<&str>) -> 
     claim_text(claims, "sub").ok_or_else(|| invalid("has no sub"))
 }
 
-/// Adds the user info if the ID token lacks a claim. Only those of the profile may stay missing because of an
-/// outage.
+/// Adds the user info if the ID token lacks a claim, or the flag that says whether it is verified. An outage
+/// fails this if access depends on that claim.
 async fn complete(
     provider: &Provider,
     granted: &Granted,
@@ -48,33 +51,39 @@ async fn complete(
     is_new: bool,
 ) -> Result<(), Failure> {
     let config = &provider.config;
-    let has_required = provider
-        .required_claims()?
-        .keys()
-        .all(|claim| jwt::claim(claims, claim).is_some());
-    let has_groups = config
-        .console
-        .iter()
-        .all(|console| jwt::claim(claims, &console.claim).is_some());
-    let is_needed = config.jwt_section.is_none()
-        && !(has_required && has_groups && claims.contains_key(&config.account_claim));
-    let lacks = |claim: &String| !claim.is_empty() && !claims.contains_key(claim);
+    let required = provider.required_claims()?;
+    // With a `sign_on` table, the token alone decides, as it does for a JWT login.
+    let mut deciding = Vec::new();
+    if config.jwt_section.is_none() {
+        deciding.push(&config.account_claim);
+        deciding.extend(required.keys());
+        deciding.extend(config.console.as_ref().map(|console| &console.claim));
+    }
+    let lacks = |claim: &String| !claim.is_empty() && !claims.mentions(claim);
+    let lacks_flag = |claim: &String| FLAGGED_CLAIMS.contains(&claim.as_str()) && claims.lacks_flag(claim);
+    let needs_claim = deciding.iter().copied().any(lacks);
+    let needs_flag = deciding.iter().copied().any(lacks_flag);
     let lacks_name = (is_new || config.lock_name) && lacks(&config.name_claim);
-    if !is_needed && !lacks_name && !lacks(&config.handle_claim) {
+    let lacks_handle = lacks(&config.handle_claim) || lacks_flag(&config.handle_claim);
+    if !(needs_claim || needs_flag || lacks_name || lacks_handle) {
         return Ok(());
     }
-    match provider
-        .user_info(&granted.access_token, &provider.subject_key(sub), is_new)
-        .await
-    {
-        Ok(info) => {
-            for (name, value) in info {
-                claims.entry(name).or_insert(value);
-            }
-            Ok(())
-        }
-        Err(failure) if is_needed => Err(failure),
-        _ => Ok(()),
+    let subject = provider.subject_key(sub);
+    match provider.user_info(&granted.access_token, &subject, is_new).await {
+        Ok(info) => claims.complete_with(info),
+        Err(failure) if needs_claim => return Err(failure),
+        // Many providers have no flags, and some never serve the user info for this token.
+        Err(failure) if needs_flag && !failure.is_ambiguous => return Err(failure),
+        Err(_) => {}
+    }
+    Ok(())
+}
+
+/// Fails if the claim that one of the provider's keys names is unverified.
+fn require_verified(provider: &Provider, claims: &Claims, key: &str, claim: &str) -> Result<(), Failure> {
+    match claims.unverified(claim) {
+        Some(claim) => Err(Failure::of_unverified(&provider.config, key, &claim)),
+        None => Ok(()),
     }
 }
 
@@ -83,18 +92,19 @@ fn not_allowed(provider: &Provider, detail: &str) -> Failure {
 }
 
 fn require_claims(provider: &Provider, claims: &Claims) -> Result<(), Failure> {
-    match missing_claim(&provider.required_claims()?, claims) {
-        Some(claim) => Err(not_allowed(
-            provider,
-            &format!("the user's claim {claim} has none of the required values"),
-        )),
-        None => Ok(()),
-    }
+    let required = provider.required_claims()?;
+    let Some(claim) = missing_claim(&required, claims) else {
+        return Ok(());
+    };
+    require_verified(provider, claims, "required_claims", claim)?;
+    let detail = format!("the user's claim {claim} has none of the required values");
+    Err(not_allowed(provider, &detail))
 }
 
 fn named_by(provider: &Provider, claims: &Claims) -> Result<jwt::Identity, Failure> {
     require_claims(provider, claims)?;
     let text = |claim: &str| {
+        require_verified(provider, claims, "account_claim", claim)?;
         let detail = format!("the claim {claim} is not a text of 1 to 256 bytes");
         claim_text(claims, claim).ok_or_else(|| provider.misconfigured("account_claim", &detail))
     };
@@ -177,18 +187,21 @@ impl SignOn {
     ) -> Result<Claims, Failure> {
         let config = &provider.config;
         let decides_access = !provider.required_claims()?.is_empty() || config.console.is_some();
-        let is_wanted = decides_access || config.lock_name || !config.handle_claim.is_empty();
+        let shows_claims = config.lock_name || !config.handle_claim.is_empty();
+        // An address or a user name can turn unverified.
+        let is_wanted = decides_access || shows_claims || is_reassignable(&config.account_claim);
         if granted.id_token.is_some() && (is_wanted || self.callback.is_configured()) {
             return Ok(self.admitted_user(provider, granted, None).await?.claims);
         }
         if !is_wanted {
-            return Ok(Claims::new());
+            return Ok(Claims::default());
         }
         let claims = match provider.user_info(&granted.access_token, subject, false).await {
-            Err(_) if !decides_access => Claims::new(),
+            Err(_) if !decides_access => Claims::default(),
             claims => claims?,
         };
         require_claims(provider, &claims)?;
+        require_verified(provider, &claims, "account_claim", &config.account_claim)?;
         Ok(claims)
     }
 
@@ -217,8 +230,9 @@ impl SignOn {
             ));
         };
         match tokens.identity(token).await {
-            Ok(named) => Ok((named, token.to_owned())),
-            Err(Denied::LacksClaim) => Err(not_allowed(provider, "the user lacks a required claim")),
+            Ok((named, _)) => Ok((named, token.to_owned())),
+            Err(Denied::Unverified(key, claim)) => Err(Failure::of_unverified(&provider.config, key, &claim)),
+Err(Denied::LacksClaim) => Err(not_allowed(provider, "the user lacks a required claim")),
             Err(_) => Err(provider.misconfigured(
                 "jwks_url",
                 "the provider's token does not fit the configured keys, algorithms, account_claim or domain_claim",

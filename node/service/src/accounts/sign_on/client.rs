@@ -5,7 +5,7 @@ use super::discovery::Metadata;
 use super::flow::Flow;
 use super::provider::{Provider, RESPONSE_BYTES_MAX};
 use super::{Failure, Kind};
-use crate::accounts::jwt::{Claims, claim_text};
+use crate::accounts::jwt::Claims;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::header::{AUTHORIZATION, HeaderValue, ORIGIN};
@@ -207,7 +207,7 @@ impl Provider {
     ) -> Result<Claims, Failure> {
         let discovered = self.discover().await?;
         let Some(endpoint) = &discovered.metadata.userinfo_endpoint else {
-            return Ok(Claims::new());
+            return Ok(Claims::default());
         };
         let request = Request::builder()
             .header(AUTHORIZATION, format!("Bearer {access_token}"))
@@ -218,14 +218,11 @@ impl Provider {
             200 => {}
             // An access token for another API is refused there. The ID token alone then decides about a new
             // sign-on.
-            401 if is_new => return Ok(Claims::new()),
+            401 if is_new => return Ok(Claims::default()),
             status => return Err(outage(&format!("status {status} for the user info")).ambiguous()),
         }
-        let info: Claims = serde_json::from_slice(response.body()).unwrap_or_default();
-        if claim_text(&info, "sub").is_none_or(|sub| self.subject_key(&sub) != *subject) {
-            return Err(outage("the user info is not JSON with the user's sub").ambiguous());
-        }
-        Ok(info)
+        let info = Claims::of_user_info(response.body(), |sub| self.subject_key(sub) == *subject);
+        info.ok_or_else(|| outage("the user info is not JSON with the user's sub").ambiguous())
     }
 }
 

@@ -6,7 +6,7 @@ use super::finish::{Completed, exchange, invalid, issue, open_account};
 use super::provider::Provider;
 use super::{Begun, Failure, Kind, SignOn, audit, observed, remove_signed_on, require_level};
 use crate::accounts::Requester;
-use crate::accounts::jwt::{Claims, missing_claim};
+use crate::accounts::jwt::{Claims, Unverified, missing_claim};
 use crate::error::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -65,6 +65,11 @@ fn role_of(provider: &Provider, claims: &Claims) -> Option<Role> {
         .into_iter()
         .find(|(_, required)| missing_claim(required, claims).is_none());
     found.map(|(role, _)| role)
+}
+
+/// Returns the reason if a user has no role because the claim for the roles is unverified.
+fn unverified_groups(provider: &Provider, claims: &Claims) -> Option<Unverified> {
+    claims.unverified(&provider.config.console.as_ref()?.claim)
 }
 
 fn device_ids(role: Role) -> impl Iterator<Item = String> {
@@ -153,6 +158,9 @@ impl SignOn {
             return Err(invalid("flow: it was not begun by the console"));
         }
         let not_allowed = |detail: &str| Failure::of_setting(Kind::NotAllowed, config, "console", detail);
+        if let Some(claim) = unverified_groups(provider, &user.claims) {
+            return Err(Failure::of_unverified(config, "console", &claim));
+        }
         let role = role_of(provider, &user.claims)
             .ok_or_else(|| not_allowed("none of the user's groups has a role"))?;
         if !domain.is_empty() && !self.runtime.config.tenants.enabled {
@@ -271,12 +279,11 @@ impl SignOn {
                 .collect()
         };
         remove_signed_on(&self.runtime, account, &remove).await?;
-        self.log_ended(
-            provider,
-            account,
-            "the user's groups no longer give the console's role",
-        )
-        .await;
+        let reason = match unverified_groups(provider, claims) {
+            Some(claim) => format!("the console's role is lost: {claim}"),
+            None => "the user's groups no longer give the console's role".to_owned(),
+        };
+        self.log_ended(provider, account, &reason).await;
         Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! Why a step of single sign-on fails.
 
+use crate::accounts::jwt::Unverified;
 use crate::error::Error;
 use hyper::StatusCode;
 use serde_json::{Value, json};
@@ -56,6 +57,8 @@ pub struct Failure {
     pub user: Option<Box<str>>,
     /// Whether only a comparison with other users can tell if it concerns one user or all.
     pub(super) is_ambiguous: bool,
+    /// Whether the user only has to verify a claim.
+    is_unverified: bool,
 }
 
 impl Failure {
@@ -71,6 +74,7 @@ impl Failure {
             setting: None,
             user: None,
             is_ambiguous: matches!(kind, Kind::Invalid | Kind::Misconfigured),
+            is_unverified: false,
         }
     }
 
@@ -89,6 +93,17 @@ impl Failure {
         Self {
             setting: Some(setting),
             ..Self::new(kind, detail)
+        }
+    }
+
+    /// The refusal of a user because one of a provider's keys needs a claim that is unverified.
+    pub(super) fn of_unverified(config: &tim_config::Provider, key: &str, claim: &Unverified) -> Self {
+        let setting = config.setting(key);
+        let detail = format!("{setting} needs a verified claim, but {claim}");
+        Self {
+            setting: Some(setting),
+            is_unverified: true,
+            ..Self::new(Kind::NotAllowed, detail)
         }
     }
 
@@ -153,7 +168,7 @@ impl Failure {
         let is_timeout = ["expired", "not active", "session not found"]
             .iter()
             .any(|words| detail.contains(words));
-        self.kind == Kind::NotAllowed || (self.kind == Kind::Denied && !is_timeout)
+        (self.kind == Kind::NotAllowed && !self.is_unverified) || (self.kind == Kind::Denied && !is_timeout)
     }
 
     /// Returns whether it is a decision about the user, and not an outage or a wrong setting.

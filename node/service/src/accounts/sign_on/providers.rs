@@ -21,7 +21,7 @@ pub struct Providers {
     runtime: Arc<Runtime>,
     pub(super) all: Vec<Arc<Provider>>,
     pub(super) secrets: Secrets,
-    pub(super) refusals: LogLimit,
+    pub(in crate::accounts) refusals: LogLimit,
 }
 
 impl Providers {

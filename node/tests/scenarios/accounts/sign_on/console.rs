@@ -7,7 +7,7 @@ use crate::support::provider::{Provider, back_channel, step, text};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-const CONSOLE: &str = "http://127.0.0.1/console";
+pub(super) const CONSOLE: &str = "http://127.0.0.1/console";
 
 fn entry(provider: &Provider, more: &str) -> String {
     let console = format!("console = {{ redirect_url = '{CONSOLE}', admin = ['it'], read = ['support'] }}");
@@ -48,13 +48,13 @@ async fn finish(it: &Administered, provider: &Provider, user: &str, begun: Value
     .await
 }
 
-async fn enter(it: &Administered, provider: &Provider, user: &str, tenant: &str) -> Value {
+pub(super) async fn enter(it: &Administered, provider: &Provider, user: &str, tenant: &str) -> Value {
     let begun = post(it, "begin", "", json!({"provider": "staff", "tenant": tenant})).await;
     finish(it, provider, user, begun).await
 }
 
 /// Returns the token's role, or the status of its refusal.
-async fn role(it: &Administered, token: &str) -> Value {
+pub(super) async fn role(it: &Administered, token: &str) -> Value {
     let (status, body) = it.call(1, token, ("GET", "/permissions"), Value::Null).await;
     if status == 200 {
         body["role"].clone()
