@@ -303,7 +303,7 @@ fn layers_of_accounts() -> BTreeMap<String, usize> {
     let path = repository_root().join(SERVICE).join("accounts/mod.rs");
     let mut layers = BTreeMap::new();
     let mut layer = 0;
-    for line in std::fs::read_to_string(path).unwrap().lines() {
+    for line in std::fs::read_to_string(path).unwrap_or_default().lines() {
         if line.starts_with("// Layer ") {
             layer += 1;
         } else if let Some((_, name)) = line.strip_suffix(';').and_then(|line| line.split_once("mod ")) {
@@ -311,7 +311,7 @@ fn layers_of_accounts() -> BTreeMap<String, usize> {
             layers.insert(format!("{ACCOUNTS}::{name}"), layer);
         }
     }
-    assert_eq!(layer, ACCOUNTS_TOP_LAYER);
+    assert_eq!(layer, ACCOUNTS_TOP_LAYER, "accounts/mod.rs lacks a layer");
     layers
 }
 
