@@ -5,7 +5,7 @@ use super::addresses::{OwnerState, owner_state};
 use super::device_lists::Ownership;
 use super::features::stores_origins;
 use super::grants::Basis;
-use super::named_devices::{LoginDevice, is_unwritable};
+use super::named_devices::{LoginDevice, is_unwritable, was_removed_since};
 use super::origins::is_unrevoked;
 use super::sign_on::SignedOn;
 use super::{Accounts, devices, stamps};
@@ -34,13 +34,15 @@ pub(super) struct DerivedLogin {
 }
 
 impl DerivedLogin {
-    /// Confirms the origin of a login as an address. Returns `None` for a guest.
+    /// Confirms the origin of a login as an address. Returns `None` for a guest. `resumed_ms` is the first
+    /// use of a resumed token.
     #[crate::boxed]
     pub(super) async fn confirm(
         accounts: &Accounts,
         address: &AccountId,
         origin: Option<OwnerLogin>,
         device: &LoginDevice,
+        resumed_ms: Option<i64>,
     ) -> Result<Option<Self>, Error> {
         let Some(ownership) = Ownership::find(&accounts.runtime, address).await? else {
             return Ok(None);
@@ -62,6 +64,13 @@ impl DerivedLogin {
                 }
             }
         };
+        // The owner's device may have been removed and have logged in again.
+        if let (Some(id), Some(time_ms)) = (&login.device, resumed_ms) {
+            let devices = accounts.runtime.databases.device_list(&ownership.owner).await?;
+            if was_removed_since(&devices, id, time_ms) {
+                return Err(Error::WrongToken);
+            }
+        }
         let confirmed = accounts.origins.confirm(&ownership.owner, &login).await?;
         Ok(Some(Self {
             ownership,

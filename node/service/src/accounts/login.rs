@@ -6,6 +6,7 @@ use super::derived_access::DerivedLogin;
 use super::grants::Grant;
 use super::named_devices::LoginDevice;
 use super::requester::Secret;
+use super::token_sessions::Presented;
 use super::{Accounts, Requester, Verified, devices, revocation, stamps, standby_credentials};
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
@@ -192,7 +193,8 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         token.check(&accounts.token_sessions, &device).await?;
     }
     let derived = if accounts.is_address(&account) && basis.is_none() {
-        DerivedLogin::confirm(accounts, &account, origin, &device).await?
+        let resumed_ms = token.as_ref().and_then(Presented::first_used_ms);
+        DerivedLogin::confirm(accounts, &account, origin, &device, resumed_ms).await?
     } else {
         None
     };

@@ -94,6 +94,11 @@ impl LoginDevice {
         matches!(self, Self::Named { identity, list, .. } if list.was_removed(&identity.id))
     }
 
+    /// Returns whether it was removed after a time in Unix milliseconds, even if it has registered again.
+    pub(super) fn was_removed_since(&self, time_ms: i64) -> bool {
+        matches!(self, Self::Named { identity, list, .. } if was_removed_since(list, &identity.id, time_ms))
+    }
+
     /// Returns `None` for a new device.
     pub(super) fn known_class(&self) -> Option<DeviceClass> {
         match self {
@@ -168,6 +173,15 @@ impl LoginDevice {
             }
         }
         Ok(assigned.class)
+    }
+}
+
+/// Returns whether a device was removed after a time in Unix milliseconds. A new credential erases the trace
+/// of a removal.
+pub(super) fn was_removed_since(list: &DeviceList, id: &str, time_ms: i64) -> bool {
+    match list.class_of(id) {
+        Some(class) => list.credential_of(class).is_none() && list.cursor_stamp(class) > time_ms,
+        None => list.was_removed(id),
     }
 }
 

@@ -91,6 +91,11 @@ impl TokenSessions {
 }
 
 impl Presented {
+    /// Returns when a resumed token first opened a session, in Unix milliseconds.
+    pub(super) fn first_used_ms(&self) -> Option<i64> {
+        self.previous.as_ref().map(|holder| holder.first_used_ms)
+    }
+
     /// Fails if the token is revoked, its device was removed, or another session still uses it.
     #[crate::boxed]
     pub(super) async fn check(
@@ -98,7 +103,8 @@ impl Presented {
         token_sessions: &TokenSessions,
         device: &LoginDevice,
     ) -> Result<(), Error> {
-        if self.is_revoked || (self.previous.is_some() && device.was_removed()) {
+        let first_used_ms = self.first_used_ms();
+        if self.is_revoked || first_used_ms.is_some_and(|time_ms| device.was_removed_since(time_ms)) {
             return Err(Error::WrongToken);
         }
         let Some(holder) = &self.previous else {
