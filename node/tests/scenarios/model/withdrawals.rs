@@ -1,284 +1,82 @@
-//! Every way to withdraw access, against every kind of login, with open and closed clients on both nodes or
-//! sites.
+//! Every way to withdraw access, against every kind of proof, with open and closed clients on both nodes,
+//! sites or hosts.
 //!
-//! The rule is the table in docs/design/sign-on.md. Each way has an account of its own, with all kinds of
-//! login at once.
+//! The rule is the pair of tables in docs/design/sign-on.md. Their columns follow from [`Proof::ALL`] through
+//! exhaustive matches, so a new kind does not compile until it has a column and a client.
 
-use super::action::{Policy, Role};
-use super::subject::{Subject, Topology};
-use crate::support::messenger::{messenger_auth, request};
-use crate::support::person::code;
-use crate::support::provider::{Cookie, Provider, back_channel, step, text, with_credential};
-use crate::support::raw::Raw;
-use serde_json::{Value, json};
-use std::time::Duration;
-use tim_wire::complete::op;
-use tim_wire::{TimAuth, Token};
+mod address;
+mod client;
+mod lifetimes;
+mod restores;
+mod run;
+mod table;
+mod user;
+mod ways;
+mod world;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/design/sign-on.md");
-const RECHECK_SECONDS: u64 = 10;
-/// The table's columns. A further one is a new sign-on with the provider's old cookie.
-const KINDS: [&str; 5] = ["password", "credential", "token", "jwt", "sign-on"];
+use crate::support::eventually;
+use client::Answer;
+use run::Run;
+use tim_core::proof::Proof;
+use user::{Group, User};
+use ways::Way;
+use world::World;
 
-struct Client {
-    kind: &'static str,
-    device: String,
-    auth: TimAuth,
-    session: Option<Raw>,
-}
-
-struct User {
-    account: String,
-    cookie: Cookie,
-    clients: Vec<Client>,
-}
-
-struct World {
-    subject: Subject,
-    provider: Provider,
-}
-
-/// Returns each way with its cells.
-fn table() -> Vec<(String, Vec<String>)> {
-    let page = std::fs::read_to_string(PAGE).unwrap();
-    let lines = page
-        .lines()
-        .skip_while(|line| !line.starts_with("| Way |"))
-        .skip(2);
-    let rows = lines.take_while(|line| line.starts_with('|')).map(|line| {
-        let mut cells = line
-            .trim_matches('|')
-            .split('|')
-            .map(|cell| cell.trim().to_owned());
-        (cells.next().unwrap(), cells.collect())
-    });
-    rows.collect()
-}
-
-async fn is_open(session: &mut Raw) -> bool {
-    let end = async { while session.next().await.is_some() {} };
-    tokio::time::timeout(Duration::from_millis(20), end)
-        .await
-        .is_err()
-}
-
-impl World {
-    fn port(&self, site: usize) -> u16 {
-        self.subject.sites[site].client_port
-    }
-
-    async fn admin(&self, site: usize, method: &str, path: &str, body: Value) -> Value {
-        let call = self
-            .subject
-            .call(site, self.subject.token(Role::Admin), (method, path), body);
-        let (status, response) = Box::pin(call).await;
-        assert!(status < 300, "{method} {path}: {status} {response}");
-        response
-    }
-
-    /// Open clients are on the second site, and access is withdrawn on the first.
-    async fn client(&self, user: &User, kind: &'static str, stays_open: bool) -> Client {
-        let device = format!("{kind}-{stays_open}");
-        let password = TimAuth {
-            domain: None,
-            ..messenger_auth(&user.cookie.user, Some(&device))
-        };
-        let by_token = |token: String| TimAuth {
-            name: None,
-            pwd: None,
-            token: Some(Token::Text(token)),
-            ..password.clone()
-        };
-        let auth = match kind {
-            "password" => password.clone(),
-            "credential" => {
-                let mut session = Raw::logged_in(self.port(1), &password).await;
-                with_credential(
-                    &session.call(request(op::DEVICE_CREDENTIAL)).await.token.unwrap(),
-                    &device,
-                )
-            }
-            "token" => {
-                let path = format!("/accounts/{}/tokens", user.account);
-                by_token(text(&self.admin(1, "POST", &path, Value::Null).await, "token"))
-            }
-            "jwt" => by_token(self.provider.token(&user.cookie, json!({}))),
-            _ => {
-                let finished = self
-                    .provider
-                    .sign_on(self.port(0), json!({}), &user.cookie, &device)
-                    .await;
-                with_credential(&text(&finished, "credential"), &device)
-            }
-        };
-        let (session, ack) = Raw::attempt(self.port(1), &auth).await;
-        assert!(ack.ok, "{device}: {ack:?}");
-        Client {
-            kind,
-            device,
-            auth,
-            session: stays_open.then_some(session),
-        }
-    }
-
-    async fn user(&self, name: &str) -> User {
-        let created = self
-            .admin(
-                0,
-                "POST",
-                "/accounts",
-                json!({"name": name, "password": "secret"}),
-            )
-            .await;
-        let mut user = User {
-            account: text(&created, "account"),
-            cookie: self.provider.authenticate(name),
-            clients: Vec::new(),
-        };
-        for kind in KINDS {
-            for stays_open in [false, true] {
-                let client = Box::pin(self.client(&user, kind, stays_open)).await;
-                user.clients.push(client);
-            }
-        }
-        user
-    }
-
-    async fn withdraw(&self, way: &str, user: &User) {
-        let account = format!("/accounts/{}", user.account);
-        let cookie = &user.cookie;
-        let delete = |path: &str| ("DELETE", path.to_owned(), Value::Null);
-        let mut calls = Vec::new();
-        match way {
-            "Forced logout" => calls.push(delete("/sessions")),
-            "Ban, even after it is lifted" => calls.extend([
-                ("PUT", "/block".to_owned(), json!({"seconds": 60})),
-                delete("/block"),
-            ]),
-            "Password reset" => calls.push((
-                "PUT",
-                "/password".to_owned(),
-                json!({"password": "another secret"}),
-            )),
-            "Password change" => {
-                let auth = TimAuth {
-                    domain: None,
-                    ..messenger_auth(&cookie.user, Some("changing"))
-                };
-                Raw::logged_in(self.port(0), &auth)
-                    .await
-                    .change_password("secret", "another secret")
-                    .await;
-            }
-            "Account deletion" => calls.push(delete("")),
-            "Removal of the device" => calls.extend(
-                user.clients
-                    .iter()
-                    .map(|one| delete(&format!("/devices/{}", one.device))),
-            ),
-            "Unlinking the identity" => {
-                let listed = self
-                    .admin(0, "GET", &format!("{account}/identities"), Value::Null)
-                    .await;
-                calls.push(delete(&format!(
-                    "/identities/{}",
-                    text(&listed["identities"][0], "id")
-                )));
-            }
-            "Logout on the device" => {
-                for client in user.clients.iter().filter(|client| client.kind == "sign-on") {
-                    let credential = &client.auth.extend.as_ref().unwrap()["tim.credential"];
-                    step(self.port(0), "end", json!({"credential": credential})).await;
-                }
-            }
-            "Back-channel logout" => {
-                let token = self.provider.logout_token(cookie, Some(&cookie.sid));
-                assert_eq!(back_channel(self.port(0), &token).await, 200);
-            }
-            "Disabling at the provider" => _ = self.provider.records().disabled.insert(cookie.user.clone()),
-            "Loss of a required claim" => {
-                _ = self.provider.records().without_group.insert(cookie.user.clone())
-            }
-            _ => panic!("the table has an unknown way: {way}"),
-        }
-        for (method, path, body) in calls {
-            self.admin(0, method, &format!("{account}{path}"), body).await;
-        }
-    }
-
-    /// Returns the row of the table that the nodes show.
-    async fn observe(&self, user: &mut User) -> Vec<String> {
-        let mut row = Vec::new();
-        for pair in user.clients.chunks_mut(2) {
-            let stays = is_open(pair[1].session.as_mut().unwrap()).await;
-            let mut codes = Vec::new();
-            // A login token is local to its data centre.
-            for site in usize::from(pair[0].kind == "token")..2 {
-                codes.push(code(&Raw::attempt(self.port(site), &pair[0].auth).await.1));
-            }
-            codes.dedup();
-            row.push(match (stays, &codes[..]) {
-                (true, [None]) => "stays".to_owned(),
-                (false, [None]) => "closes".to_owned(),
-                (true, [Some(4105 | 4115)]) => "refused".to_owned(),
-                (false, [Some(4105 | 4115)]) => "ends".to_owned(),
-                other => format!("{other:?}"),
-            });
-        }
-        let again = self
-            .provider
-            .sign_on(self.port(1), json!({}), &user.cookie, "another")
-            .await;
-        row.push(
-            if again["account"] == user.account.as_str() {
-                "stays"
-            } else {
-                "refused"
-            }
-            .to_owned(),
-        );
-        row
-    }
-}
-
-async fn check(topology: Topology) {
-    let provider = Provider::start().await;
-    let claims = "required_claims = { groups = ['chat'] }";
-    let sections = [
-        provider.jwt_section(&format!("keep_passwords = true\n{claims}")),
-        provider.entry("staff", &format!("recheck_seconds = {RECHECK_SECONDS}\n{claims}")),
-    ];
-    let subject = Box::pin(Subject::start(topology, Policy::Plain, &sections.concat())).await;
-    let world = World { subject, provider };
-    let table = table();
-    assert!(table.len() > 10, "{table:?}");
-    let mut users = Vec::new();
-    for index in 0..table.len() {
-        users.push(Box::pin(world.user(&format!("user{index}"))).await);
-    }
-    // Tokens state their times in whole seconds.
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    for ((way, _), user) in table.iter().zip(&users) {
-        Box::pin(world.withdraw(way, user)).await;
-    }
-    tokio::time::sleep(Duration::from_secs(RECHECK_SECONDS + 2)).await;
-    let mut differences = Vec::new();
-    for ((way, expected), user) in table.iter().zip(&mut users) {
-        let observed = Box::pin(world.observe(user)).await;
-        if observed != *expected {
-            differences.push(format!("{way}: {observed:?}, not {expected:?}"));
-        }
-    }
-    assert!(differences.is_empty(), "{}", differences.join("\n"));
+/// Checks the cells that need no address.
+#[tim_macros::boxed]
+async fn check_own_logins(world: World) {
+    let is_checked = |way: Way, group| group == Group::Own && !way.needs_address();
+    let mut run = Run::prepare(world, &[], is_checked).await;
+    run.check().await;
 }
 
 #[tim_macros::scenario]
 async fn access_ends_on_every_node() {
-    Box::pin(check(Topology::Cluster)).await;
+    check_own_logins(World::cluster().await).await;
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn access_ends_in_every_data_center() {
-    Box::pin(check(Topology::DataCenters)).await;
+    check_own_logins(World::data_centers().await).await;
+}
+
+/// Checks a sample of the other cells: the ways that reach an address only through the owner's login.
+#[tim_macros::scenario]
+async fn access_ends_for_the_address_on_both_hosts() {
+    let is_checked = |way, group| match way {
+        Way::Removal | Way::Disabling | Way::Expiry => group != Group::Own,
+        Way::RemovalAtStandby => group == Group::Standby,
+        _ => false,
+    };
+    let mut run = Run::prepare(World::partners("").await, &table::MAIN_ORIGINS, is_checked).await;
+    run.check().await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn every_way_ends_the_address_that_any_login_has_opened() {
+    let is_checked = |way: Way, group| group != Group::Own || way.needs_address();
+    let mut run = Run::prepare(World::partners("").await, &table::all_origins(), is_checked).await;
+    run.check().await;
+}
+
+/// Several devices may share the ID under which the owner logs in with the password.
+#[tim_macros::scenario]
+async fn removal_behind_a_password_spares_the_owners_device_with_another_id() {
+    let world = World::partners("").await;
+    let user = User::failed_over(&world, &[Proof::Password]).await;
+    let [other_id, same_id] = &user.logins[0].derived[..] else {
+        panic!("a login has two standby credentials");
+    };
+    let mut owner = user.logins[0].client.log_in(&world).await;
+    owner
+        .call(ways::removal(other_id.device.as_deref().unwrap()))
+        .await;
+    eventually("the removal reaches the standby", async || {
+        other_id.attempt(&world, 1).await == Answer::Refused
+    })
+    .await;
+    assert_eq!(same_id.attempt(&world, 1).await, Answer::Admitted);
+    owner.ping().await;
 }
