@@ -41,7 +41,7 @@ pub(crate) fn list() -> Vec<Task> {
         Task::periodic("rewind grace", "Confirms rewinds after their grace period")
             .runs(|node| rewind::confirm_after_grace(node)),
         Task::periodic("abandoned copies", "Deletes copies that ended moves have left")
-            .runs(|node| repartition::abandoned::run(node)),
+            .runs(|node| repartition::abandoned::run(&node.runtime, &node.control)),
         Task::periodic("recorded settings", "Records new protecting settings")
             .runs(|node| recorded_settings::run(node)),
         Task::periodic("storage key file", "Loads new storage keys")

@@ -3,19 +3,20 @@
 
 use super::durable::await_durable;
 use super::rewind::check_recovered;
-use crate::layers::Layers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::NO_LEADER;
 use tim_catalogue::repartition::COPY_ABANDONED;
+use tim_cluster::control::ControlGroup;
 use tim_core::control::{Command, ControlState};
 use tim_core::id::DatabaseName;
 use tim_core::repartition::Phase;
-use tim_node_runtime::clock;
-use tim_node_runtime::health::{Component, Effect};
+use tim_node_runtime::databases::Databases;
+use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::periodic::Periodic;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::{Database, Fence, FenceState, StoreError, repartition};
 
 /// Begins the setting with the number of the latest repartition that has abandoned a copy in a database. It
@@ -28,6 +29,13 @@ const FOUND: &str = "abandoned.found.";
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Pause between two batches of deletions.
 const PAUSE: Duration = Duration::from_millis(50);
+
+/// The parts of the node that the task uses.
+struct Node<'a> {
+    databases: &'a Databases,
+    health: &'a HealthRegistry,
+    control: &'a ControlGroup,
+}
 
 fn number(state: &ControlState, prefix: &str, database: &DatabaseName) -> u64 {
     let value = state.settings.get(&format!("{prefix}{database}"));
@@ -62,8 +70,13 @@ pub(crate) fn holders(state: &ControlState) -> BTreeSet<DatabaseName> {
 
 /// Never returns.
 #[tim_macros::boxed]
-pub(crate) async fn run(node: &Layers) {
-    Periodic::new(&node.health, "abandoned copies", INTERVAL)
+pub(crate) async fn run(runtime: &Runtime, control: &ControlGroup) {
+    let node = &Node {
+        databases: &runtime.databases,
+        health: &runtime.health,
+        control,
+    };
+    Periodic::new(node.health, "abandoned copies", INTERVAL)
         .run_with(BTreeSet::new(), |checked, _| step(node, checked))
         .await;
 }
@@ -71,7 +84,7 @@ pub(crate) async fn run(node: &Layers) {
 /// `checked` has the databases in which this leader has found no copy since their last outage. The others are
 /// searched even if the control group knows of none, because it may have lost its state.
 #[tim_macros::boxed]
-async fn step(node: &Layers, checked: &mut BTreeSet<DatabaseName>) -> Result<(), Report> {
+async fn step(node: &Node<'_>, checked: &mut BTreeSet<DatabaseName>) -> Result<(), Report> {
     let view = Arc::clone(&node.control.view().borrow());
     let state = &view.state;
     let pending = pending(state);
@@ -111,7 +124,7 @@ async fn step(node: &Layers, checked: &mut BTreeSet<DatabaseName>) -> Result<(),
     result
 }
 
-fn report(node: &Layers, pending: &BTreeMap<DatabaseName, u64>) {
+fn report(node: &Node<'_>, pending: &BTreeMap<DatabaseName, u64>) {
     let declared = node.databases.declared();
     let holders = declared.iter().filter(|name| pending.contains_key(*name));
     let names: Vec<&str> = holders.map(DatabaseName::as_str).collect();
@@ -126,7 +139,7 @@ fn report(node: &Layers, pending: &BTreeMap<DatabaseName, u64>) {
         .observe(Component::AbandonedCopies, Effect::Told, report);
 }
 
-async fn set(node: &Layers, prefix: &str, database: &DatabaseName, number: u64) -> Result<(), Report> {
+async fn set(node: &Node<'_>, prefix: &str, database: &DatabaseName, number: u64) -> Result<(), Report> {
     let command = Command::Set {
         name: format!("{prefix}{database}"),
         value: number.to_string(),
@@ -145,7 +158,7 @@ fn is_abandoned(state: &ControlState, fence: &Fence) -> bool {
     fence.state == FenceState::Incoming && !is_running
 }
 
-async fn abandoned_fences(node: &Layers, database: &Database) -> Result<Vec<Fence>, Report> {
+async fn abandoned_fences(node: &Node<'_>, database: &Database) -> Result<Vec<Fence>, Report> {
     let fences = repartition::current_fences(database).await;
     let mut fences = fences.map_err(|error| error.report())?;
     let view = Arc::clone(&node.control.view().borrow());
@@ -154,7 +167,7 @@ async fn abandoned_fences(node: &Layers, database: &Database) -> Result<Vec<Fenc
 }
 
 /// Returns whether this node has applied a new command, and so knows every repartition that began before.
-async fn catch_up(node: &Layers, name: &DatabaseName) -> Result<bool, Report> {
+async fn catch_up(node: &Node<'_>, name: &DatabaseName) -> Result<bool, Report> {
     let now_ms = clock::wall_ms().unsigned_abs();
     set(node, FOUND, name, now_ms).await?;
     let mut views = node.control.view();
@@ -167,7 +180,7 @@ async fn catch_up(node: &Layers, name: &DatabaseName) -> Result<bool, Report> {
 
 /// Deletes the abandoned copies in a database. Returns whether none is left.
 #[tim_macros::boxed]
-async fn clean(node: &Layers, name: &DatabaseName) -> Result<bool, Report> {
+async fn clean(node: &Node<'_>, name: &DatabaseName) -> Result<bool, Report> {
     let database = node.databases.store().database(name);
     let database = database.map_err(|error| error.report())?;
     let fences = abandoned_fences(node, &database).await?;
@@ -184,7 +197,7 @@ async fn clean(node: &Layers, name: &DatabaseName) -> Result<bool, Report> {
     Ok(abandoned_fences(node, &database).await?.is_empty())
 }
 
-async fn delete(node: &Layers, database: &Database, fence: &Fence) -> Result<(), StoreError> {
+async fn delete(node: &Node<'_>, database: &Database, fence: &Fence) -> Result<(), StoreError> {
     let store = node.databases.store();
     let map = node.databases.map();
     // A target that has lost its cutover may have the only rows.

@@ -348,7 +348,7 @@ causes! {
         reason: "AwaitingFlush",
         what: "The source keeps its rows until the target has flushed the copy to its disk.",
         why: "The target's server acknowledges commits before it flushes them, so a crash could still lose the range.",
-        meaning: "The target serves the range. The cleanup begins after the next flush, which by default takes a second.",
+        meaning: "The repartition continues after the next flush, which by default takes a second. Chat is not delayed.",
         remedy: "wait, or lower innodb_flush_log_at_timeout on the target's server",
         severity: Retried,
     }
