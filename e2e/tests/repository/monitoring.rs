@@ -127,6 +127,7 @@ fn message_alert_counts_every_server_error() {
     let not_faults = [
         "address_moving",
         "address_unavailable",
+        "guest_unconfirmed",
         "node_draining",
         "remote_storage_full",
         "rewind_unconfirmed",

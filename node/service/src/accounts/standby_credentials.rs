@@ -116,10 +116,9 @@ pub(crate) async fn issue(
 /// Fails if what this cluster knows of a guest may be outdated. The device then keeps its credential.
 fn require_confirmation(runtime: &Runtime, guest: &Guest) -> Result<(), Error> {
     let detail = if stores_origins(runtime) && guest.confirmation.epoch != runtime.databases.rewind_epoch() {
-        "this standby was restored, and has not compared the address with its home yet; retry in a few seconds"
+        "this standby was restored; retry in a few seconds"
     } else if is_overdue(guest) {
-        "the address's home has been out of contact for longer than its federation.standby_outage_seconds; \
-         retry when it is back"
+        "the home is down for longer than it allows; retry when it is back"
     } else {
         return Ok(());
     };

@@ -30,6 +30,7 @@ impl Error {
                 node::DRAINING.code,
                 protocol::ADDRESS_MOVING.code,
                 protocol::ADDRESS_UNAVAILABLE.code,
+                protocol::GUEST_UNCONFIRMED.code,
                 protocol::USAGE_BEING_COUNTED.code,
             ]
             .contains(&cause.code),
