@@ -170,7 +170,7 @@ impl JwtLogins {
 
     /// Returns whether a verified token stems from an authentication that the account has revoked since.
     #[crate::boxed]
-    async fn is_jwt_revoked(
+    pub(super) async fn is_jwt_revoked(
         &self,
         tokens: &Tokens,
         claims: &Claims,

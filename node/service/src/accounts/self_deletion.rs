@@ -70,6 +70,10 @@ impl Accounts {
         };
         match tokens.identity(text).await {
             Ok((identity, claims)) => {
+                let account = &principal.account;
+                if self.jwt_logins.is_jwt_revoked(tokens, &claims, account).await? {
+                    return Ok(None);
+                }
                 if let Some(linkable) = self.jwt_logins.linkable(tokens, &identity)
                     && let Some(account) = self.links.linked_account(&linkable).await?
                 {

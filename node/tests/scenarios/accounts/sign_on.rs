@@ -426,6 +426,14 @@ async fn removed_device_cannot_return_with_a_revocable_jwt() {
         laptop.ping().await;
         let new = provider.token(&provider.authenticate("alice"), json!({}));
         assert_eq!(cluster.try_login(0, &login(&new, "phone")).await.err(), None);
+        if revocable {
+            let deletion = TimRequest {
+                password: Some(old),
+                ..request(op::DELETE_ACCOUNT)
+            };
+            assert!(laptop.try_call(deletion).await.error.is_some());
+            assert_eq!(cluster.try_login(0, &login(&new, "phone")).await.err(), None);
+        }
     }
 }
 
