@@ -4,6 +4,7 @@ import { tim } from "../support/terminal.ts";
 import {
   isInstalled,
   LOGIN,
+  logIn,
   openDetails,
   pick,
   press,
@@ -150,6 +151,33 @@ test("a link invites a new user, and a member continues a room with a non-friend
   await carol.review("continued-room");
   await carol.click("#actions button", "Open Alice’s part of this room");
   await receives(carol, "in the first room");
+});
+
+test.describe("with two browsers", () => {
+  test.use({ clusterOptions: { federation: true, config: "[sessions]\nper_account_max = 4\n" } });
+
+  test("removing a browser from the local account also takes its keys of the address", async ({ open }) => {
+    const [alice, phone] = [await open(LOGIN), await open(LOGIN)];
+    await register(alice, "alice");
+    await press(alice, "Join the network");
+    const key = await join(alice, "Alice");
+    await logIn(phone, "alice");
+    await press(phone, "Switch to your address");
+    await press(phone, "Account and settings");
+    await pick(phone, "Enter recovery key");
+    await submit(phone, key);
+    await phone.shows("#encryption-state", "This device has your keys");
+
+    await press(alice, "Switch to your local account");
+    await press(alice, "Account and settings");
+    await expect(alice.at("#devices li").filter({ hasText: "has keys" })).toHaveCount(2);
+    await alice.click("#devices button", "Remove");
+    await submit(alice, key);
+    await phone.shows("#login .error", "You were logged out");
+    await alice.shows("dialog h2", "Change your password");
+    await pick(alice, "Cancel");
+    await expect(alice.at("#devices li")).toHaveCount(1);
+  });
 });
 
 test.describe("with partners", () => {

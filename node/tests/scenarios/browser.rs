@@ -190,7 +190,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
         tokens = Some(json!({"read": it.read, "operate": it.operate, "admin": it.admin}));
         cluster = it.cluster;
     } else {
-        cluster.extra = options.config;
+        cluster.extra.clone_from(&options.config);
         if !options.second_data_center && !options.federation {
             cluster.run_all().await;
         }
@@ -200,6 +200,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
     let mut peer_url = None;
     let cluster = if options.federation {
         let network = network.insert(Federation::prepare(&[1, 1]));
+        network[ALPHA].extra.push_str(&options.config);
         if options.partners {
             network.pair(ALPHA, BETA);
         }

@@ -128,6 +128,11 @@ export class AddressSession {
     });
   }
 
+  /** The chat of the account that owns the address. */
+  get local() {
+    return this.#local;
+  }
+
   async #resume() {
     const { state, hosts, standbyState } = await this.#local.client.network.status();
     if (standbyState === "full" || standbyState === "ending") toast(STANDBY_STATES[standbyState]);

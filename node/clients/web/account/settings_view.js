@@ -50,18 +50,33 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     return action().then(refresh).catch(report);
   };
 
-  /** @param {string} id */
-  async function removeWithKeys(id) {
+  /** Replaces the keys of each account in which the device has some. @param {string} id @param {Chat[]} holders */
+  async function removeWithKeys(id, holders) {
+    for (const holder of holders) {
+      if (!(await removeKeyDevice(holder, id))) return;
+    }
     const reason = t`The removed device may know your password. With it, it could log in and replace your keys.`;
-    if ((await removeKeyDevice(chat, id)) && !savedSignOn(name)) changePassword(client, name, reason);
+    if (!savedSignOn(name)) changePassword(client, name, reason);
   }
 
-  /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
-  function deviceRow({ id, resource, lastLogin, current }, hasKeys) {
+  /** Returns the devices with keys of this account and of its address or owner, which share one list of devices. */
+  async function devicesWithKeys() {
+    const other = chat.isAddress ? address?.local : address?.chat;
+    const found = [];
+    for (const holder of other?.client.state === "online" ? [chat, other] : [chat]) {
+      if ((await holder.keys.refresh()) !== "ready") continue;
+      for (const device of await holder.client.encryption.devices()) found.push({ device, holder });
+    }
+    return found;
+  }
+
+  /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {Chat[]} holders */
+  function deviceRow({ id, resource, lastLogin, current }, holders) {
+    const hasKeys = holders.length > 0;
     const detail = (current ? t`This device` : t`Last login: ${dayLabel(lastLogin)}`) + (hasKeys ? t` · has keys` : "");
     const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
     titles.append(element("span", {}, detail));
-    const remove = update(() => (hasKeys ? removeWithKeys(id) : client.removeDevice(id)));
+    const remove = update(() => (hasKeys ? removeWithKeys(id, holders) : client.removeDevice(id)));
     return element(
       "li",
       {},
@@ -127,21 +142,17 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     showEncryption(status);
     byId("evictable").hidden = status !== "ready" || Boolean(isPersistent);
     if (chat.isAddress) await showHosts();
-    const withKeys = status === "ready" ? await client.encryption.devices() : [];
+    const keys = await devicesWithKeys();
+    const withKeys = [...new Map(keys.map(({ device }) => [device.id, device])).values()];
+    const holdersOf = (/** @type {string} */ id) => keys.filter((one) => one.device.id === id).map((one) => one.holder);
     // A device keeps its keys when the server's list drops it.
     const unlisted = withKeys.filter(({ id }) => !devices.some((device) => device.id === id));
     const all = [
       ...devices,
       ...unlisted.map((device) => ({ ...device, resource: device.name, lastLogin: device.addedMs })),
     ];
-    render(list, [all, withKeys], () =>
-      all.map((device) =>
-        deviceRow(
-          device,
-          withKeys.some(({ id }) => id === device.id),
-        ),
-      ),
-    );
+    const shown = [all, keys.map(({ device }) => device)];
+    render(list, shown, () => all.map((device) => deviceRow(device, holdersOf(device.id))));
   }
 
   function drawProfile() {

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-K7O4VA6R.js";import"./chunk-YJGXNONF.js";import"./chunk-3PXPNIWW.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
