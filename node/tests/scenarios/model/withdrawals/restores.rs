@@ -93,8 +93,8 @@ async fn restored_standby_admits_no_withdrawn_credential() {
     run.assert_no_differences();
 }
 
-/// Backs the home up while no refresh token is in use. The provider is down from then on, because a token that
-/// it rotated would be lost in the restore. That ends its sign-on and with it all logins of the address,
+/// Backs the home up while no refresh token is in use. The provider is down from then on, because a token
+/// that it rotated would be lost in the restore. That ends its sign-on and with it all logins of the address,
 /// whatever else the home does.
 #[tim_macros::boxed]
 async fn back_up_home(world: &World) -> Backup {
