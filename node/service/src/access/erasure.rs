@@ -13,6 +13,8 @@ use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_core::conversation::{Refusal, RoomOperation};
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
+use tim_federation::Address;
+use tim_store::Host;
 use tim_wire::ErrorCode;
 
 impl AccessControl {
@@ -70,6 +72,14 @@ impl AccessControl {
 
     async fn may_erase_others(&self, from: &Principal) -> Result<bool, Error> {
         let config = &self.runtime.config;
+        // Otherwise a user could avoid the home's setting by logging in at the standby.
+        if let Some(address) = Address::of(&from.account).filter(|_| self.runtime.ids.has_addresses()) {
+            let host = self.runtime.databases.host(&address).await?;
+            let guest = host.as_ref().and_then(Host::guest);
+            if guest.is_some_and(|guest| guest.confirmation.forbids_erasure) {
+                return Ok(false);
+            }
+        }
         Ok(match tenant_for(&self.runtime, from).await? {
             Some(tenant) => config.may_erase_others_messages(tenant.as_str()),
             None => config.accounts.erase_others_messages,

@@ -13,7 +13,7 @@ mod requests;
 mod standby;
 mod unnamed;
 
-pub use confirmation::CredentialKey;
+pub use confirmation::{CredentialKey, Terms};
 
 use super::Addresses;
 use crate::error::Error;

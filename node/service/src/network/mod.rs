@@ -16,8 +16,8 @@ mod signal_queue;
 mod signals;
 mod status;
 
-pub use hosting::CredentialKey;
 pub use foreign::{FETCH_ADDRESSES_MAX, Part};
+pub use hosting::{CredentialKey, Terms};
 pub(crate) use settings::Settings;
 
 use crate::access::AccessControl;

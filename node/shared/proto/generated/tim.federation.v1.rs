@@ -1662,6 +1662,9 @@ pub struct StandbyRequest {
     /// How long the standby may serve the address without a further request. 0 means no limit.
     #[prost(uint32, tag = "4")]
     pub outage_seconds: u32,
+    /// The address must not erase other people's messages, at the standby as at its home. Version 0.7 ignores it.
+    #[prost(bool, tag = "5")]
+    pub forbids_erasure: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SyncAccountResponse {

@@ -7,7 +7,7 @@ use tim_catalogue::Report;
 use tim_core::border::account::AccountRecord;
 use tim_federation::{Address, HostRecord, Signed};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
-use tim_node_service::network::{Addresses, CredentialKey};
+use tim_node_service::network::{Addresses, CredentialKey, Terms};
 use tim_peer::shipments::{decode_address, decode_name, encode_name};
 use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
 use tim_proto::federation::v1::sync_account_response::State;
@@ -57,7 +57,7 @@ impl Hosting for Handler {
             }
             response.set_refusal(
                 addresses
-                    .host_guest(peer, &record, key, standby.outage_seconds)
+                    .host_guest(peer, &record, key, Terms::of(standby))
                     .await
                     .map_err(Error::Storage)?,
             );
@@ -138,8 +138,11 @@ impl Handler {
             return service.addresses.deletion_notice(&address).await;
         }
         let confirmation = service.addresses.confirmation(host).await?;
-        if confirmation.as_ref().is_some_and(|one| one.outage_seconds > 0) {
-            // The standby may have been restored with a deadline that has passed.
+        if confirmation
+            .as_ref()
+            .is_some_and(|one| one.outage_seconds > 0 || one.forbids_erasure)
+        {
+            // The standby may have been restored with earlier terms, or a deadline that has passed.
             let task = Work::Sync.of(address);
             runtime.databases.queue_hosting_task(&task).await?;
         }

@@ -31,9 +31,27 @@ impl CredentialKey {
     }
 }
 
-/// Returns until when a standby serves a guest whose home confirms it now.
-pub(super) fn deadline_ms(outage_seconds: u32) -> Option<i64> {
-    (outage_seconds > 0).then(|| clock::wall_ms() + 1_000 * i64::from(outage_seconds))
+/// What a home demands of its standby.
+#[derive(Clone, Copy)]
+pub struct Terms {
+    deadline_ms: Option<i64>,
+    forbids_erasure: bool,
+}
+
+impl Terms {
+    /// Returns the terms of a request that arrives now.
+    pub fn of(request: &StandbyRequest) -> Self {
+        let outage_ms = 1_000 * i64::from(request.outage_seconds);
+        Self {
+            deadline_ms: (outage_ms > 0).then(|| clock::wall_ms() + outage_ms),
+            forbids_erasure: request.forbids_erasure,
+        }
+    }
+
+    pub(super) fn apply_to(self, confirmation: &mut Confirmation) {
+        confirmation.deadline_ms = self.deadline_ms;
+        confirmation.forbids_erasure = self.forbids_erasure;
+    }
 }
 
 impl Addresses {
@@ -55,6 +73,7 @@ impl Addresses {
             is_deleted: false,
             key_version: stamp.as_millis(),
             outage_seconds: self.runtime.config.federation.standby_outage_seconds,
+            forbids_erasure: !self.runtime.config.accounts.erase_others_messages,
         }))
     }
 
@@ -68,7 +87,7 @@ impl Addresses {
             credential_key: random::bytes::<32>().to_vec().into(),
             is_deleted: true,
             key_version: account.revoked_ms,
-            outage_seconds: 0,
+            ..StandbyRequest::default()
         }))
     }
 

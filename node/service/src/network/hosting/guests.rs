@@ -1,6 +1,6 @@
 //! Guests: the addresses that this cluster hosts for a partner, without an account for their users.
 
-use super::confirmation::{CredentialKey, deadline_ms};
+use super::confirmation::{CredentialKey, Terms};
 use crate::error::Error;
 use crate::network::Addresses;
 use tim_catalogue::{Report, node as causes};
@@ -19,14 +19,14 @@ const EVENT_BYTES: u64 = 2 << 10;
 
 impl Addresses {
     /// Handles a cluster's request to be the standby of an address. A guest gets the new credential key and
-    /// deadline, and an unknown address becomes a guest if the caller is a partner with room in its quota.
+    /// terms, and an unknown address becomes a guest if the caller is a partner with room in its quota.
     #[crate::boxed]
     pub async fn host_guest(
         &self,
         caller: ClusterId,
         record: &Signed<HostRecord>,
         key: CredentialKey,
-        outage_seconds: u32,
+        terms: Terms,
     ) -> Result<Refusal, Report> {
         let Some(network) = self
             .network
@@ -44,14 +44,13 @@ impl Addresses {
         {
             return Ok(Refusal::None);
         }
-        let deadline_ms = deadline_ms(outage_seconds);
         match stored.as_ref().filter(|host| host.hosting.is_some()) {
             Some(host) => {
                 let Some(guest) = host.guest() else {
                     return Ok(Refusal::None);
                 };
                 self.adopt_key(host, caller, key).await?;
-                self.change_confirmation(host, &|confirmation| confirmation.deadline_ms = deadline_ms)
+                self.change_confirmation(host, &|confirmation| terms.apply_to(confirmation))
                     .await?;
                 let is_ending = network.has_partnership_ended(guest.sponsor) == Some(true);
                 Ok(if is_ending {
@@ -61,7 +60,7 @@ impl Addresses {
                 })
             }
             None => match network.guest_limit(caller) {
-                Some(limit) => self.admit_guest(caller, newest, key, deadline_ms, limit).await,
+                Some(limit) => self.admit_guest(caller, newest, key, terms, limit).await,
                 None => Ok(Refusal::NotPartner),
             },
         }
@@ -73,7 +72,7 @@ impl Addresses {
         sponsor: ClusterId,
         record: &Signed<HostRecord>,
         key: CredentialKey,
-        deadline_ms: Option<i64>,
+        terms: Terms,
         limit: usize,
     ) -> Result<Refusal, Report> {
         let databases = &self.runtime.databases;
@@ -82,6 +81,12 @@ impl Addresses {
             return Ok(Refusal::Full);
         }
         databases.create_address_accounts(&[address]).await?;
+        let mut confirmation = Confirmation {
+            key_version: key.version,
+            epoch: databases.rewind_epoch(),
+            ..Confirmation::default()
+        };
+        terms.apply_to(&mut confirmation);
         let admit = |host: &mut Option<Host>| {
             if host
                 .as_ref()
@@ -94,11 +99,7 @@ impl Addresses {
                 issuer: sponsor,
                 credential_key: key.bytes,
                 ending_since_ms: None,
-                confirmation: Confirmation {
-                    key_version: key.version,
-                    deadline_ms,
-                    epoch: databases.rewind_epoch(),
-                },
+                confirmation,
             };
             *host = Some(Host {
                 record: record.clone(),

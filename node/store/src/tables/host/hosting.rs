@@ -57,6 +57,8 @@ pub struct Confirmation {
     pub deadline_ms: Option<i64>,
     /// This cluster's rewind epoch when it last compared the guest with its home, or found that to be down.
     pub epoch: u64,
+    /// Whether the home keeps its users from erasing other people's messages.
+    pub forbids_erasure: bool,
 }
 
 /// The host at which an address of a local account is a guest.

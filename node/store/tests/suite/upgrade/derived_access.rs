@@ -21,6 +21,7 @@ fn guest() -> Host {
             key_version: 5,
             deadline_ms: Some(6),
             epoch: 7,
+            forbids_erasure: true,
         },
     };
     Host {

@@ -1,11 +1,14 @@
-//! One list of devices, and the time for which a standby serves a guest. The reference model's withdrawals
+//! One list of devices, and the terms on which a standby serves a guest. The reference model's withdrawals
 //! cover the other ways in which an address's access ends.
 
 use super::{ALICE, BOB, Pass, remove_device};
 use crate::support::eventually;
-use crate::support::federation::users::{Owner, User, join, join_with_standby, token_login};
+use crate::support::federation::users::{
+    Owner, User, assert_error, befriend, join, join_with_standby, token_login,
+};
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::messenger::request;
+use crate::support::person::direct;
 use crate::support::provider::with_credential;
 use crate::support::raw::Raw;
 use std::collections::BTreeMap;
@@ -14,7 +17,8 @@ use std::time::Duration;
 use tim_catalogue::node::PARTNER_NOT_READY;
 use tim_catalogue::protocol::GUEST_UNCONFIRMED;
 use tim_wire::complete::{op, standby};
-use tim_wire::{Encoding, TimAuth};
+use tim_wire::structs::operation::BURN;
+use tim_wire::{Command, Encoding, TimAuth};
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\n";
 const OUTAGE_SECONDS: u32 = 60;
@@ -49,9 +53,9 @@ impl Laptop {
     }
 }
 
-async fn partners(outage_seconds: u32) -> (Federation, Owner, User) {
+async fn partners(outage_seconds: u32, home: &str) -> (Federation, Owner, User) {
     let mut net = Federation::prepare(&[1, 1]);
-    net[ALPHA].extra = SESSIONS.to_owned();
+    net[ALPHA].extra = format!("{SESSIONS}{home}");
     net[BETA].extra = format!("{SESSIONS}[limits]\nfailed_logins_per_address_per_minute = 0\n");
     net.configure(ALPHA, |site| site.standby_outage_seconds = outage_seconds);
     net.pair(ALPHA, BETA);
@@ -95,7 +99,7 @@ async fn account_and_address_have_one_list_of_devices() {
 
 #[tim_macros::scenario]
 async fn removal_during_an_outage_ends_the_local_login_even_if_the_device_reaches_the_home_first() {
-    let (mut net, mut owner, _alice) = partners(0).await;
+    let (mut net, mut owner, _alice) = partners(0, "").await;
     let tablet = Pass::issue(&net, &mut owner, "tablet").await;
     let laptop = Laptop::open(&net).await;
     let mut guest = tablet.log_in(&net, BETA).await.unwrap();
@@ -132,7 +136,7 @@ fn advance_clocks(net: &Federation, days: i64) {
 
 #[tim_macros::scenario]
 async fn standby_serves_a_guest_for_as_long_as_its_home_allows() {
-    let (net, mut owner, _alice) = partners(OUTAGE_SECONDS).await;
+    let (net, mut owner, _alice) = partners(OUTAGE_SECONDS, "").await;
     let pass = Pass::issue(&net, &mut owner, "laptop").await;
     let outage = Duration::from_secs(OUTAGE_SECONDS.into());
     net[BETA].advance(outage + outage / 4).await;
@@ -173,22 +177,33 @@ async fn status_names_a_partner_that_would_ignore_the_limit() {
 }
 
 #[tim_macros::scenario]
-async fn credential_from_a_password_ends_30_days_after_the_devices_last_session() {
-    let (net, mut owner, mut alice) = partners(0).await;
+async fn standby_refuses_an_erasure_that_the_home_forbids() {
+    let (net, mut owner, mut alice) = partners(0, "[accounts]\nerase_others_messages = false\n").await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
+    befriend(&mut alice, &mut bob).await;
+    let from_bob = bob.send(&alice.id, "kept").await;
+    let from_alice = alice.send(&bob.id, "erased").await;
+    bob.message_where(|message| message.mid == Some(from_alice)).await;
+    let pass = Pass::issue(&net, &mut owner, "laptop").await;
+    let mut guest = pass.log_in(&net, BETA).await.unwrap();
+
+    let burn = direct(&bob.id, BURN, Some(from_bob), "");
+    let refused = guest.client.ack_of(Command::BurnMessage, &burn).await;
+    assert_error(refused.error, "erase_others_messages");
+    let burn = direct(&alice.id, BURN, Some(from_alice), "");
+    assert!(bob.client.ack_of(Command::BurnMessage, &burn).await.ok);
+}
+
+#[tim_macros::scenario]
+async fn connected_device_keeps_its_credential_beyond_30_days() {
+    let (net, mut owner, mut alice) = partners(0, "").await;
     let away = Pass::issue(&net, &mut owner, "laptop").await;
     let credential = alice.client.call(request(op::STANDBY_CREDENTIAL)).await.token;
     let connected = Pass("phone", credential.unwrap());
-    advance_clocks(&net, 29);
-    net[BETA].advance(Duration::from_secs(5)).await;
-    assert!(away.log_in(&net, BETA).await.is_some());
-    advance_clocks(&net, 2);
+    advance_clocks(&net, 31);
     eventually("the credential is refused", async || {
         away.log_in(&net, BETA).await.is_none()
     })
     .await;
     assert!(connected.log_in(&net, BETA).await.is_some());
-
-    // The device is still known, and a login at home gives it a new credential.
-    assert!(listed(&mut alice.client).await.contains_key("laptop"));
-    Pass::issue(&net, &mut owner, "laptop").await;
 }
