@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.7.0
+    app.kubernetes.io/version: 0.8.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -38,7 +38,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 automountServiceAccountToken: false
@@ -3451,7 +3451,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-view: "true"
@@ -3470,7 +3470,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
@@ -3492,7 +3492,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -3649,7 +3649,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tim-system-tim-operator}
@@ -3664,7 +3664,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 rules:
@@ -3686,7 +3686,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/instance: tim
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/part-of: timcluster
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: tim-operator-lease}
@@ -3702,7 +3702,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.7.0
+    app.kubernetes.io/version: 0.8.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3725,7 +3725,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: tim-operator
     app.kubernetes.io/part-of: timcluster
-    app.kubernetes.io/version: 0.7.0
+    app.kubernetes.io/version: 0.8.0
   name: tim-operator
   namespace: tim-system
 spec:
@@ -3746,7 +3746,7 @@ spec:
         app.kubernetes.io/managed-by: kubectl
         app.kubernetes.io/name: tim-operator
         app.kubernetes.io/part-of: timcluster
-        app.kubernetes.io/version: 0.7.0
+        app.kubernetes.io/version: 0.8.0
     spec:
       automountServiceAccountToken: true
       containers:
@@ -3765,7 +3765,7 @@ spec:
           value: info
         - name: TIM_OPERATOR_CONCURRENCY
           value: "16"
-        image: timcluster/tim-operator:0.7.0
+        image: timcluster/tim-operator:0.8.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 3
