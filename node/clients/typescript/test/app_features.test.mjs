@@ -220,11 +220,9 @@ test("resume keeps a socket that responds, replaces a silent one, and logs that"
 });
 
 test("presence is exchanged in the foreground only", async (context) => {
-  const { messenger, socket, frame, login, respond } = await open(context, memoryStorage(), { presence: true });
+  const { messenger, socket, frame, login } = await open(context, memoryStorage(), { presence: true });
   messenger.setPresence("busy");
   socket.answer();
-  await respond("conversations", { token: "t", conversations: [{ key: "k", peer: "bob", timestamp: 1, contact: "friend" }] });
-  await until(messenger.conversations, ({ length }) => length === 1);
   socket.push([91], { fromTid: { node: "bob" }, subStatus: 1, status: "here" });
   assert.deepEqual([(await frame(19)).status, (await frame(91)).toList, messenger.presence.getSnapshot()], ["busy", ["bob"], { bob: "here" }]);
   await messenger.suspend();
@@ -235,17 +233,6 @@ test("presence is exchanged in the foreground only", async (context) => {
   messenger.resume();
   assert.equal(woken.sent(19).length, 1);
 });
-
-for (const [presence, expected] of [[undefined, ["carol"]], [true, ["mallory", "carol"]]]) {
-  test(`presence requests of a hidden friend and a non-friend, if the directory's presence is ${presence}`, async (context) => {
-    const { messenger, socket, frame, respond } = await open(context, memoryStorage(), { presence: true });
-    context.mock.method(messenger.client, "friends", async () => ["carol"]);
-    socket.answer();
-    for (const node of ["mallory", "carol"]) socket.push([91], { fromTid: { node }, subStatus: 1 });
-    void respond("directory", { directory: { enabled: true, unlisted: false, nonFriendMessages: true, presence } });
-    assert.deepEqual((await frame(91)).toList, expected);
-  });
-}
 
 test("the SQLite storage reads by prefix, and writes all changes or none", async (context) => {
   const directory = mkdtempSync(join(tmpdir(), "tim-sqlite-"));

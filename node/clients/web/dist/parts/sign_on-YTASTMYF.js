@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-V6CJOGKK.js";import"./chunk-4GGCW6K3.js";import"./chunk-3VWOQNPF.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
