@@ -128,9 +128,19 @@ export class AddressSession {
     });
   }
 
-  /** The chat of the account that owns the address. */
-  get local() {
-    return this.#local;
+  /**
+   * An account and its address share their devices, but not their keys. For each device with keys of the one that is
+   * not `shown`, this returns that chat.
+   * @param {Chat} shown
+   */
+  async otherKeys(shown) {
+    /** @type {Record<string, Chat[]>} Without a prototype, because users choose the IDs. */
+    const holders = Object.create(null);
+    const other = shown.isAddress ? this.#local : this.chat;
+    if (other?.client.state === "online" && (await other.keys.refresh()) === "ready") {
+      for (const { id } of await other.client.encryption.devices()) holders[id] = [other];
+    }
+    return holders;
   }
 
   async #resume() {

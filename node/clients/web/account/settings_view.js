@@ -59,20 +59,9 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     if (!savedSignOn(name)) changePassword(client, name, reason);
   }
 
-  /** Returns the devices with keys of this account and of its address or owner, which share one list of devices. */
-  async function devicesWithKeys() {
-    const other = chat.isAddress ? address?.local : address?.chat;
-    const found = [];
-    for (const holder of other?.client.state === "online" ? [chat, other] : [chat]) {
-      if ((await holder.keys.refresh()) !== "ready") continue;
-      for (const device of await holder.client.encryption.devices()) found.push({ device, holder });
-    }
-    return found;
-  }
-
   /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {Chat[]} holders */
   function deviceRow({ id, resource, lastLogin, current }, holders) {
-    const hasKeys = holders.length > 0;
+    const hasKeys = holders.length;
     const detail = (current ? t`This device` : t`Last login: ${dayLabel(lastLogin)}`) + (hasKeys ? t` · has keys` : "");
     const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
     titles.append(element("span", {}, detail));
@@ -142,17 +131,17 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     showEncryption(status);
     byId("evictable").hidden = status !== "ready" || Boolean(isPersistent);
     if (chat.isAddress) await showHosts();
-    const keys = await devicesWithKeys();
-    const withKeys = [...new Map(keys.map(({ device }) => [device.id, device])).values()];
-    const holdersOf = (/** @type {string} */ id) => keys.filter((one) => one.device.id === id).map((one) => one.holder);
+    const withKeys = status === "ready" ? await client.encryption.devices() : [];
+    const other = await address?.otherKeys(chat);
     // A device keeps its keys when the server's list drops it.
     const unlisted = withKeys.filter(({ id }) => !devices.some((device) => device.id === id));
     const all = [
       ...devices,
       ...unlisted.map((device) => ({ ...device, resource: device.name, lastLogin: device.addedMs })),
     ];
-    const shown = [all, keys.map(({ device }) => device)];
-    render(list, shown, () => all.map((device) => deviceRow(device, holdersOf(device.id))));
+    /** @param {string} id */
+    const holdersOf = (id) => [...(withKeys.some((one) => one.id === id) ? [chat] : []), ...(other?.[id] ?? [])];
+    render(list, [all, withKeys, Object.keys(other ?? {})], () => all.map((one) => deviceRow(one, holdersOf(one.id))));
   }
 
   function drawProfile() {

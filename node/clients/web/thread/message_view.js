@@ -9,7 +9,6 @@ import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "..
 import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
-import { mayEraseOthers } from "../shared/server.js";
 import { EVERYONE } from "../text/mentions.js";
 import { openPerson, panels, report } from "../on_demand.js";
 import { textView } from "../text/text_view.js";
@@ -34,6 +33,7 @@ import { textView } from "../text/text_view.js";
  * @property {Chat} chat
  * @property {Conversation} conversation
  * @property {() => boolean} canWrite
+ * @property {boolean} mayEraseOthers
  * @property {(mode: "reply" | "edit", item: Item) => void} compose
  * @property {(mid: number) => void} jumpTo
  * @property {() => void} stay Keeps the scroll position after the user has resized a message.
@@ -265,7 +265,7 @@ function names(chat, accounts) {
 }
 
 /** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
-function showActions({ chat, conversation, canWrite, compose }, item, anchor) {
+function showActions({ chat, conversation, canWrite, mayEraseOthers, compose }, item, anchor) {
   const [{ id, text, upload, state }, { timeline }] = [item, chat.thread(conversation)];
   const discard = { label: t`Discard`, run: () => attempt(timeline.cancel(id)), danger: true };
   if (state === "sending") return showMenu(anchor, [upload ? { ...discard, label: t`Cancel upload` } : discard]);

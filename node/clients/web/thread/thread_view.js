@@ -9,7 +9,7 @@ import { dateAndTime, daysAgo } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { membershipView, messageView } from "./message_view.js";
 import { panels } from "../on_demand.js";
-import { about } from "../shared/server.js";
+import { about, mayEraseOthers } from "../shared/server.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
@@ -131,6 +131,7 @@ export class ThreadView {
       chat,
       conversation,
       canWrite: () => !this.#composer.form.hidden,
+      mayEraseOthers,
       compose: this.#composer.compose,
       jumpTo: (mid) => this.jumpTo(mid),
       stay: () => {
