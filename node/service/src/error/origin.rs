@@ -93,7 +93,8 @@ mod tests {
                 "node_draining",
                 "address_moving",
                 "address_unavailable",
-                "usage_being_counted"
+                "usage_being_counted",
+                "guest_unconfirmed"
             ]
         );
         assert!(Error::Rule(Refusal::DiskFull).is_server_error());

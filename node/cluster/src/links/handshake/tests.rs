@@ -110,14 +110,13 @@ fn secret_cluster_and_version_are_compared() {
     );
     let caller = handshaker("chat", "chat-0", &[1]);
     let (mut future, _) = caller.offer(&[9; 32]);
-    future.version_min = 7;
-    future.version_max = 9;
+    future.version_min = u32::from(FeatureLevel::SUPPORTED) + 1;
+    future.version_max = future.version_min + 2;
     let key = caller.keys.load();
     let proof = hmac::sign(key.primary().handshake(), &caller_text(&future, &[9; 32]));
     future.proof = proof.as_ref().to_vec().into();
     assert_eq!(judge(&future), Err(Refused::Version));
     future.version_min = 1;
-    future.version_max = 9;
     assert_eq!(
         judge(&future),
         Err(Refused::Secret),
