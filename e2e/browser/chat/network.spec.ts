@@ -232,13 +232,15 @@ test.describe("with partners", () => {
         await bob.shows("#conversations", "the terminal continues");
       });
       await bob.click("#conversations a", "the terminal continues");
+      // Until the new chat is shown, the field is that of the previous one.
+      await expect(bob.at(".theirs .text")).toHaveText(["from the terminal", "the terminal continues"]);
       await say(bob, "good to hear");
       await carol.shows("good to hear");
-      await expect(bob.at(".theirs .text")).toHaveText(["from the terminal", "the terminal continues"]);
     } finally {
       carol.kill();
     }
     await bob.click("#conversations a", "Alice");
+    await receives(bob, "through the standby");
     await say(bob, "still here");
     await receives(alice, "still here");
     await alice.saveScreenshot("standby-in-use");
