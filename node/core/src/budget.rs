@@ -1,4 +1,4 @@
-//! Storage budgets of accounts, and ceilings for the whole cluster. `docs/design/budgets.md` has the reasons.
+//! Storage budgets of accounts, and ceilings for the whole cluster. See `docs/design/resource-limits.md`.
 //!
 //! A node adds a generous estimate to an account's [`Usage`] before it stores anything, and nothing is ever
 //! subtracted. Instead, a *count* of the account's rows replaces the estimates before they can cause a

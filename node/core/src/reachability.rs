@@ -1,7 +1,7 @@
 //! What each node cannot reach although another node can. [`crate::duty`] places work accordingly.
 //!
 //! Each node's [`Monitor`] decides about that node alone, and [`Reports`] combines the decisions of all
-//! nodes. `docs/design/duties.md` explains the protocol.
+//! nodes. `docs/design/tasks.md` explains the protocol.
 
 mod monitor;
 mod reports;

@@ -1,4 +1,4 @@
-//! The runner of background jobs; see `docs/design/jobs.md`.
+//! The runner of background jobs; see `docs/design/tasks.md`.
 //!
 //! A [`Job`] only knows how to make one *pass* over its items. The runner decides when and where that
 //! happens. Between two batches the job calls its [`Run`], which stores the position, pauses, and ends the

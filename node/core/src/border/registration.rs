@@ -2,7 +2,7 @@
 //!
 //! Each ID is decided by one instance of Paxos: a [`Proposal`] collects [`Vote`]s until it has a [`Quorum`].
 //! The [`Handover`] replaces the registrar with an [`Electorate`], and one electorate with the next.
-//! `docs/design/registration.md` explains why that is safe.
+//! `docs/design/datacenters.md` explains why that is safe.
 
 mod electorate;
 mod handover;
