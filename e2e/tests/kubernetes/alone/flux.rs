@@ -1,4 +1,4 @@
-//! The steps of `docs/how-to/balance.md`, applied and awaited with Flux's library (`e2e/flux`).
+//! The steps of `docs/how-to/split.md`, applied and awaited with Flux's library (`e2e/flux`).
 
 use anyhow::Context as _;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Follows `docs/how-to/restore-drill.md` with two encrypted clients that stay open.
+//! Follows `docs/how-to/restore.md` with two encrypted clients that stay open.
 
 use std::time::Instant;
 
@@ -18,7 +18,7 @@ use tim_test_support::STALL_LIMIT;
 use super::layout::psql;
 use crate::cluster::certificates::issue;
 
-const PAGE: &str = include_str!("../../../../docs/how-to/restore-drill.md");
+const PAGE: &str = include_str!("../../../../docs/how-to/restore.md");
 const CLIENT_PORT: u16 = 5080;
 const NODES: i32 = 2;
 

@@ -152,7 +152,7 @@ impl Trial<'_> {
         write(sandbox, "chat-d0", dsn("timcluster")).await?;
         self.converge().await?;
 
-        // As docs/how-to/rollouts.md describes it.
+        // As docs/how-to/recover.md describes it.
         sandbox.kubectl(&["delete", "secret/chat-storage"]).await?;
         self.survive("Secret chat-storage").await?;
         let template = r#"--output=go-template={{index .data "storage_storage.key" | base64decode}}"#;
@@ -184,7 +184,7 @@ impl Trial<'_> {
         self.converge().await
     }
 
-    /// Waits for a restart as docs/how-to/rollouts.md describes it.
+    /// Waits for a restart as docs/how-to/upgrade.md describes it.
     async fn restart(&mut self) -> anyhow::Result<()> {
         let before = super::life::uids(&self.cluster).await?;
         self.sandbox

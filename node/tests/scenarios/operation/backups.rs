@@ -165,7 +165,7 @@ async fn guide_resumes_delivery_after_a_missing_message() {
         &file,
         "DELETE FROM tim_message WHERE seq = (SELECT max(seq) - 1 FROM tim_message)",
     );
-    let guide = include_str!("../../../../docs/how-to/backup.md");
+    let guide = include_str!("../../../../docs/reference/damaged-backups.md");
     let statement = &guide[guide.find("UPDATE tim_member").unwrap()..];
     sqlite::query(&file, statement.split_once(';').unwrap().0);
 
@@ -240,7 +240,7 @@ async fn restored_data_center_is_unready_until_it_has_caught_up() {
     }
 }
 
-/// Follows `docs/how-to/point-in-time-recovery.md`.
+/// Follows `docs/how-to/restore.md#point-in-time-recovery`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn full_two_servers_are_recovered_to_one_time_with_pgbackrest() {

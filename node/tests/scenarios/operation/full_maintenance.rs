@@ -1,4 +1,4 @@
-//! The operations of `docs/how-to/maintenance.md` on real servers, in every [`Case`]. Each test prints its
+//! The maintenance in `docs/how-to/databases.md`, on real servers, in every [`Case`]. Each test prints its
 //! pause.
 //!
 //! The work on the servers blocks only the test's own thread, so the chat goes on meanwhile.

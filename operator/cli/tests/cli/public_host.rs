@@ -52,11 +52,13 @@ systemctl() {
 }
 "#;
 
+const GUIDE: &str = "docs/how-to/run-a-federated-cluster.md";
+
 /// Returns the shell blocks under a heading of the guide.
 fn documented(heading: &str) -> Vec<String> {
-    let guide = std::fs::read_to_string(format!("{REPOSITORY}/docs/how-to/run-a-public-host.md")).unwrap();
-    let section = guide.split_once(&format!("\n## {heading}\n")).unwrap().1;
-    let blocks = section.split("\n## ").next().unwrap().split("```sh\n").skip(1);
+    let guide = std::fs::read_to_string(format!("{REPOSITORY}/{GUIDE}")).unwrap();
+    let section = guide.split_once(&format!("\n### {heading}\n")).unwrap().1;
+    let blocks = section.split("\n##").next().unwrap().split("```sh\n").skip(1);
     blocks
         .map(|block| block.split_once("```").unwrap().0.to_owned())
         .collect()

@@ -40,7 +40,7 @@ async fn disagreements(store: &Store) -> Vec<String> {
 
 /// Returns the guide's statement that accepts the loss of old messages.
 fn acceptance() -> &'static str {
-    let guide = include_str!("../../../../../docs/how-to/backup.md");
+    let guide = include_str!("../../../../../docs/reference/damaged-backups.md");
     let statements = &guide[guide.find("DELETE FROM tim_trimmed").unwrap()..];
     statements.split_once("```").unwrap().0
 }

@@ -2,12 +2,12 @@
 
 use std::process::Command;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/how-to/maintenance.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/how-to/databases.md");
 
 /// Returns the shell blocks of a section, which must have `N`.
 pub(super) fn steps<const N: usize>(heading: &str) -> [String; N] {
     let page = std::fs::read_to_string(PAGE).unwrap();
-    let section = page.split("\n## ").find(|section| section.starts_with(heading));
+    let section = page.split("\n### ").find(|section| section.starts_with(heading));
     let blocks = section.unwrap().split("```sh\n").skip(1);
     let steps: Vec<String> = blocks
         .map(|block| block.split_once("```").unwrap().0.to_owned())
