@@ -39,7 +39,7 @@ causes! {
         what: "The admin API request is invalid.",
         why: "The body is not JSON, or a field is missing or has an invalid value.",
         meaning: "Nothing was changed.",
-        remedy: "correct the request; see /api/v1/openapi.json for /api/v1, and docs/how-to/administer.md for the tim-compatible interfaces",
+        remedy: "correct the request; see /api/v1/openapi.json for /api/v1, and docs/reference/upstream-tim.md for the tim-compatible interfaces",
         severity: Stays,
     }
 

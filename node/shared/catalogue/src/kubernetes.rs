@@ -79,7 +79,7 @@ causes! {
         what: "The storage key Secret is missing.",
         why: "The Secret was deleted. The operator never regenerates it, because a new key cannot decrypt existing data.",
         meaning: "Running nodes keep using the loaded key, and pods that restart or are added need the copy in the Secret NAME-last-working. Updates wait.",
-        remedy: "restart no pod, and recreate the Secret from that copy, a running pod or a backup; see docs/how-to/rollouts.md",
+        remedy: "restart no pod, and recreate the Secret from that copy, a running pod or a backup; see docs/how-to/recover.md",
         severity: Stays,
     }
 
