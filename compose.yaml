@@ -1,4 +1,4 @@
-# TimCluster with PostgreSQL on one machine: docs/how-to/containers.md
+# TimCluster with PostgreSQL on one machine: docs/how-to/local.md#containers
 #
 #   docker compose up --build       # then open http://127.0.0.1:5080/chat
 services:

@@ -1,5 +1,5 @@
 # A balanced layout on three PostgreSQL clusters, of which one is a spare. Needs CloudNativePG 1.28 or later.
-# It writes each cluster's DSN to the key `uri` of the Secret NAME-app. See docs/how-to/balance.md.
+# It writes each cluster's DSN to the key `uri` of the Secret NAME-app. See docs/how-to/split.md.
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
 metadata:

@@ -1,4 +1,4 @@
-# A public federated host on one machine, for `tim up --public`. See docs/how-to/run-a-public-host.md.
+# A public federated host on one machine, for `tim up --public`. See docs/how-to/run-a-federated-cluster.md.
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
 metadata:

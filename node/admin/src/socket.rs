@@ -1,5 +1,5 @@
-//! The admin WebSocket of tim 2.1 (`docs/how-to/administer.md#tim-21-admin-websocket`). Console users receive
-//! the cluster's presence events, and push to virtual rooms.
+//! The admin WebSocket of tim 2.1 (`docs/reference/upstream-tim.md#tim-21-admin-websocket`). Console users
+//! receive the cluster's presence events, and push to virtual rooms.
 //!
 //! The connection's task handles frames in order. Events wait in a bounded queue per connection, and a
 //! connection that falls further behind is closed, so that it delays no other.

@@ -1,4 +1,4 @@
-//! WAL archiving and point-in-time recovery with pgBackRest, as in `docs/how-to/point-in-time-recovery.md`.
+//! WAL archiving and point-in-time recovery with pgBackRest, as in `docs/how-to/restore.md`.
 
 use std::fs;
 

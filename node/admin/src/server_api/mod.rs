@@ -1,5 +1,5 @@
 //! The server API of tim 2.1: Thrift calls over TCP by console users
-//! (`docs/how-to/administer.md#tim-21-server-api`).
+//! (`docs/reference/upstream-tim.md#tim-21-server-api`).
 //!
 //! This module drives each connection's protocol `machine` from its socket, one call at a time, so a caller
 //! that does not read its responses is not read either. Sizes, durations, connections and concurrent calls

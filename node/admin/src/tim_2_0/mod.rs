@@ -1,5 +1,5 @@
-//! The HTTP admin API of tim 2.0 (`docs/how-to/administer.md#tim-20-http-admin-api`). The console user and
-//! password are in headers, the fields are in a JSON or form body or in the query, and the response is a
+//! The HTTP admin API of tim 2.0 (`docs/reference/upstream-tim.md#tim-20-http-admin-api`). The console user
+//! and password are in headers, the fields are in a JSON or form body or in the query, and the response is a
 //! `TimAck`.
 //!
 //! The routes that upstream tim registers but leaves empty are implemented according to their names

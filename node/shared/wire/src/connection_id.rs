@@ -1,5 +1,5 @@
 //! The ID by which a connection is known to its client and to backends that act on its behalf
-//! (`docs/how-to/administer.md#tim-21-server-api`).
+//! (`docs/reference/upstream-tim.md#tim-21-server-api`).
 //!
 //! The login response carries it in `n2`, in base 58. tim 2.1 backends decode that and send the number. The
 //! `/timMessage` header of tim 2.0 has the number in decimal.

@@ -1,6 +1,6 @@
-//! The body of a call to the HTTP admin API of tim 2.0 (`docs/how-to/administer.md#tim-20-http-admin-api`):
-//! JSON, or a form with the same field names that holds nested objects as JSON text. Unknown fields are
-//! ignored, as in upstream tim.
+//! The body of a call to the HTTP admin API of tim 2.0
+//! (`docs/reference/upstream-tim.md#tim-20-http-admin-api`): JSON, or a form with the same field names that
+//! holds nested objects as JSON text. Unknown fields are ignored, as in upstream tim.
 
 use crate::{Encoding, TimMessage, TimRoomBean, TimUserBean, WireStruct, read_json};
 use bytes::Bytes;

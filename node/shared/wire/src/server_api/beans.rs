@@ -1,4 +1,4 @@
-//! The structs of the server API (`docs/how-to/administer.md#tim-21-server-api`).
+//! The structs of the server API (`docs/reference/upstream-tim.md#tim-21-server-api`).
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,5 @@
-//! The server API of tim 2.1 (`docs/how-to/administer.md#tim-21-server-api`): Thrift calls over TCP, in the
-//! compact protocol with message envelopes.
+//! The server API of tim 2.1 (`docs/reference/upstream-tim.md#tim-21-server-api`): Thrift calls over TCP, in
+//! the compact protocol with message envelopes.
 //!
 //! There is no framing, so only parsing a message finds its end. [`Scanner`] does that incrementally, and
 //! examines each byte once. A complete message is parsed as a [`Message`], whose arguments are a [`Call`].

@@ -1,4 +1,4 @@
-//! Frames of the admin WebSocket (`docs/how-to/administer.md#tim-21-admin-websocket`): a command byte,
+//! Frames of the admin WebSocket (`docs/reference/upstream-tim.md#tim-21-admin-websocket`): a command byte,
 //! followed by a Thrift payload or by raw parts with separators.
 
 use bytes::{BufMut, Bytes, BytesMut};
