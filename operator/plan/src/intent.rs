@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tim_crds::{
-    TimCluster,
+    TimCluster, TimClusterSpec,
     cluster::{Listener, ListenerName},
     labels,
 };
@@ -128,41 +128,78 @@ fn restarting_settings(
     restart: Option<String>,
 ) -> serde_json::Value {
     let spec = &cluster.spec;
+    // Without `..`, so that a new field does not compile until it is classified.
+    let TimClusterSpec {
+        // A change of these restarts the nodes.
+        attachments,
+        backup,
+        calls,
+        config,
+        data_center,
+        drain,
+        federation,
+        image_pull_secrets,
+        pod,
+        presence,
+        rebalance,
+        storage_key_secret_ref,
+        telemetry,
+        // So does a change of these, which count below with their defaults or their progress.
+        image: _,
+        listeners: _,
+        restore: _,
+        // Only the nodes of release 0.1.0 cannot reload this.
+        databases,
+        // These are immutable, or reach running nodes.
+        acknowledged_rewind: _,
+        cluster_id: _,
+        partitioning: _,
+        tls: _,
+        // These concern only the operator and other objects.
+        common_metadata: _,
+        disruption: _,
+        http_route: _,
+        ingress: _,
+        network_policy: _,
+        replicas: _,
+        rollout: _,
+        storage: _,
+    } = spec;
     let listeners: Vec<_> = [ListenerName::Client, ListenerName::Admin]
         .map(|name| spec.listener(name))
         .map(|listener| listener_in_revision(&listener))
         .into();
     let mut settings = json!({
         "image": image,
-        "config": spec.config.inline,
+        "config": config.inline,
         "configSecrets": config_secrets,
         "listeners": listeners,
-        "databases": spec.databases,
-        "drain": spec.drain,
-        "pod": spec.pod,
-        "telemetry": spec.telemetry,
+        "databases": databases,
+        "drain": drain,
+        "pod": pod,
+        "telemetry": telemetry,
         "restart": restart,
     });
     // Absent by default, so that existing clusters keep their revision.
-    if !spec.presence.is_empty() {
-        settings["presence"] = json!(spec.presence);
+    if !presence.is_empty() {
+        settings["presence"] = json!(presence);
     }
-    if !spec.attachments.is_empty() {
-        settings["attachments"] = json!(spec.attachments);
+    if !attachments.is_empty() {
+        settings["attachments"] = json!(attachments);
     }
-    if !spec.calls.is_empty() {
-        settings["calls"] = json!(spec.calls);
+    if !calls.is_empty() {
+        settings["calls"] = json!(calls);
     }
-    if let Some(rebalance) = &spec.rebalance {
+    if let Some(rebalance) = rebalance {
         settings["rebalance"] = json!(rebalance);
     }
-    if !spec.image_pull_secrets.is_empty() {
-        settings["imagePullSecrets"] = json!(spec.image_pull_secrets);
+    if !image_pull_secrets.is_empty() {
+        settings["imagePullSecrets"] = json!(image_pull_secrets);
     }
-    if let Some(reference) = &spec.storage_key_secret_ref {
+    if let Some(reference) = storage_key_secret_ref {
         settings["storageKeySecretRef"] = json!(reference);
     }
-    if let Some(backup) = &spec.backup {
+    if let Some(backup) = backup {
         settings["backup"] = json!(backup.s3);
     }
     // Its completion replaces the pods, whose init container would otherwise run again after a reboot of
@@ -170,10 +207,10 @@ fn restarting_settings(
     if let Some(restore) = crate::backup::unfinished_restore(cluster) {
         settings["restore"] = json!(restore);
     }
-    if let Some(data_center) = &spec.data_center {
+    if let Some(data_center) = data_center {
         settings["dataCenter"] = json!([data_center, spec.listener(ListenerName::Border).port]);
     }
-    if let Some(federation) = &spec.federation {
+    if let Some(federation) = federation {
         let ports = ListenerName::BETWEEN_CLUSTERS.map(|name| spec.listener(name).port);
         settings["federation"] = json!([federation.network, ports]);
     }
@@ -218,18 +255,6 @@ pub fn selector(cluster: &TimCluster) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn rebalancing_changes_the_revision() {
-        let revision = |spec| {
-            let cluster = TimCluster::new("chat", serde_json::from_value(spec).unwrap());
-            Intent::new(&cluster, "tim:1", &BTreeMap::new()).revision
-        };
-        assert_ne!(
-            revision(json!({})),
-            revision(json!({"rebalance": {"enabled": true}}))
-        );
-    }
 
     #[test]
     fn listener_without_certificate_keeps_its_revision() {

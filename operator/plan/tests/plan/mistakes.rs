@@ -10,6 +10,7 @@
 mod access;
 mod blanks;
 mod pairs;
+mod revisions;
 mod updates;
 mod walks;
 mod world;
