@@ -19,6 +19,7 @@ use tim_crds::TimCluster;
 use tim_crds::cluster::ListenerName;
 use tim_plan::data_centers::{Endpoints, with_endpoints};
 use tim_plan::node_config::{DriverSettings, NodeIdentity, render};
+use tim_plan::secret_files::Provision;
 
 /// A larger log is rotated when its node starts.
 const LOG_BYTES_MAX: u64 = 16 << 20;
@@ -144,9 +145,7 @@ impl Launcher {
             administrator_token_file: Some(self.trust.administrator_token()),
             tls_directory: self.trust.node_directory(),
             dsn_directory: self.directory.dsn(),
-            redis_url_file: crate::presence::url_file(&self.directory),
-            turn_secret_file: crate::calls::secret_file(&self.directory),
-            s3_credentials_directory: self.directory.keys(),
+            secret_files: Provision::Copied(self.directory.keys()),
             attachments_directory: Some(self.directory.attachments()),
             certificates: self.certificates.clone(),
             node: Some(NodeIdentity {
@@ -217,10 +216,7 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         administrator_token_file: None,
         tls_directory: PathBuf::new(),
         dsn_directory: PathBuf::new(),
-        // An empty path would select the embedded store.
-        redis_url_file: "url".into(),
-        turn_secret_file: "secret".into(),
-        s3_credentials_directory: "keys".into(),
+        secret_files: Provision::Copied("keys".into()),
         attachments_directory: Some("attachments".into()),
         certificates: BTreeMap::new(),
         node: None,

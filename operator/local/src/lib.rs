@@ -7,9 +7,7 @@
 
 mod access;
 mod assignment;
-mod attachments;
 mod backup_fields;
-mod calls;
 pub mod certificates;
 pub mod changes;
 pub mod control;
@@ -30,11 +28,11 @@ pub mod node_record;
 pub mod objects;
 pub mod poller;
 pub mod port;
-mod presence;
 pub mod process;
 mod provided_key;
 pub mod reservations;
 pub mod runner;
+mod secret_files;
 pub mod supervisor;
 pub mod trust;
 pub mod view;

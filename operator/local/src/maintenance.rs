@@ -8,7 +8,7 @@ use crate::node_record::Ports;
 use crate::objects::{ObjectError, ObjectStore};
 use crate::reservations::Placement;
 use crate::trust::TrustFiles;
-use crate::{attachments, databases, port};
+use crate::{databases, port, secret_files};
 use kube::ResourceExt as _;
 use std::path::PathBuf;
 use tim_crds::{TimCluster, TimRepartition};
@@ -72,7 +72,7 @@ fn write_secrets(directory: &LocalDirectory, cluster: &TimCluster) -> Result<Vec
     let store = ObjectStore::new(directory.objects());
     let name = cluster.name_any();
     let folder = directory.cluster(&name);
-    attachments::write_credentials(&store, &folder, cluster)?;
+    secret_files::write(&store, &folder, cluster)?;
     let holder = SupervisorLock::holder(&folder.lock())?;
     // A supervisor maintains the DSNs, and knows which databases its nodes still use.
     if holder.is_none_or(|holder| holder.process.pid == std::process::id()) {

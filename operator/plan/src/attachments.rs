@@ -1,25 +1,34 @@
 //! The section `[attachments]` of `node.toml`, and the files that it names.
 
-use std::path::Path;
-
 use tim_crds::cluster::{CredentialSource, S3, S3Checksum, S3Credentials};
 use toml::{Table, Value};
 
-const ACCESS_KEY_ID_FILE: &str = "access-key-id";
-const SECRET_ACCESS_KEY_FILE: &str = "secret-access-key";
+/// One key of a Secret with S3 credentials.
+pub(crate) struct CredentialFile<'a> {
+    pub(crate) key: &'a str,
+    /// The name of the file that nodes read it from.
+    pub(crate) name: &'static str,
+    /// The key of an S3 section that holds the file's path.
+    pub(crate) setting: &'static str,
+}
 
-/// Returns the keys of the Secret, each with the name of the file that nodes read it from.
-pub fn credential_files(secret: &S3Credentials) -> [(&str, &'static str); 2] {
+pub(crate) fn credential_files(secret: &S3Credentials) -> [CredentialFile<'_>; 2] {
     [
-        (&secret.access_key_id_key, ACCESS_KEY_ID_FILE),
-        (&secret.secret_access_key_key, SECRET_ACCESS_KEY_FILE),
+        CredentialFile {
+            key: &secret.access_key_id_key,
+            name: "access-key-id",
+            setting: "access_key_id_file",
+        },
+        CredentialFile {
+            key: &secret.secret_access_key_key,
+            name: "secret-access-key",
+            setting: "secret_access_key_file",
+        },
     ]
 }
 
-/// Returns `[attachments.s3]`. `credentials` is the directory of [`credential_files`].
-pub(crate) fn s3_section(s3: &S3, credentials: &Path) -> Table {
-    let has_keys = s3.credentials_secret_ref.is_some();
-    let file = |name| has_keys.then(|| credentials.join(name).display().to_string());
+/// Returns `[attachments.s3]` or `[backup.s3]`, without the paths of [`credential_files`].
+pub(crate) fn s3_section(s3: &S3) -> Table {
     // Nodes of earlier releases refuse `credentials`, `checksum` and `virtual_hosted_style`, so their
     // defaults are left out.
     let source = match s3.credentials {
@@ -39,8 +48,6 @@ pub(crate) fn s3_section(s3: &S3, credentials: &Path) -> Table {
         ("prefix", s3.prefix.clone()),
         ("credentials", source.map(str::to_owned)),
         ("checksum", checksum.map(str::to_owned)),
-        ("access_key_id_file", file(ACCESS_KEY_ID_FILE)),
-        ("secret_access_key_file", file(SECRET_ACCESS_KEY_FILE)),
     ];
     let entry = |(key, value): (&str, Option<String>)| Some((key.to_owned(), Value::from(value?)));
     let style = s3

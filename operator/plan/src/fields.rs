@@ -5,23 +5,20 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::{action::ObjectId, names, observed::Observed};
+use crate::{action::ObjectId, names, observed::Observed, secret_files};
 
 /// The field behind the volumes that the operator does not define.
 pub(crate) const OVERLAY: &str = "spec.pod.overlay";
 
-/// The operator's volumes with Secrets that users provide or may edit: the volume, the node's setting and the
-/// field.
-const VOLUMES: [(&str, &str, &str); 11] = [
+/// The operator's volumes with Secrets that users provide or may edit, other than those of [`secret_files`]:
+/// the volume, the node's setting and the field.
+const VOLUMES: [(&str, &str, &str); 8] = [
     ("databases", "storage.databases", "spec.databases"),
     ("storage", "trust.storage_key_file", "the storage key"),
     ("cluster", "trust.keyring_file", "the cluster secret"),
     ("client-certificate", "listeners.client", "spec.listeners"),
     ("admin-certificate", "listeners.admin", "spec.listeners"),
-    ("tim-s3", "attachments", "spec.attachments.s3"),
     ("tim-backup", "backup", "spec.backup.s3"),
-    ("tim-redis", "presence.redis", "spec.presence.redis"),
-    ("tim-turn", "calls", "spec.calls.turn"),
     ("tim-link", "data_center", "spec.dataCenter"),
     ("tim-federation", "federation", "spec.federation"),
 ];
@@ -41,19 +38,18 @@ const NOT_IN_PODS: [&str; 11] = [
     "networkPolicy",
 ];
 
+fn volumes() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    let of_services = secret_files::VOLUMES.map(|volume| (volume.name, volume.section, volume.field));
+    VOLUMES.into_iter().chain(of_services)
+}
+
 pub(crate) fn of_volume(volume: &str) -> &'static str {
-    VOLUMES
-        .iter()
-        .find(|row| row.0 == volume)
-        .map_or(OVERLAY, |row| row.2)
+    volumes().find(|row| row.0 == volume).map_or(OVERLAY, |row| row.2)
 }
 
 /// Returns `None` for a setting that only `spec.config` provides.
 pub(crate) fn of_setting(setting: &str) -> Option<&'static str> {
-    VOLUMES
-        .iter()
-        .find(|row| setting.starts_with(row.1))
-        .map(|row| row.2)
+    volumes().find(|row| setting.starts_with(row.1)).map(|row| row.2)
 }
 
 pub(crate) fn of_object(id: &ObjectId) -> Option<&'static str> {

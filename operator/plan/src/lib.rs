@@ -15,7 +15,7 @@
 pub mod access;
 pub mod action;
 pub mod adoption;
-pub mod attachments;
+mod attachments;
 pub mod backup;
 pub mod balance;
 pub mod cluster;
@@ -41,6 +41,7 @@ pub mod quantity;
 pub mod repartition;
 pub mod replace_request;
 pub mod restrictions;
+pub mod secret_files;
 pub mod steps;
 pub mod trust;
 

@@ -13,7 +13,11 @@ use tim_crds::{
 };
 use toml::{Table, Value, value::Array};
 
-use crate::{attachments, federation, names, restrictions, trust};
+use crate::{
+    attachments, federation, names, restrictions,
+    secret_files::{Provision, secret_files},
+    trust,
+};
 
 /// The addresses and paths that the driver chooses.
 #[derive(Debug, Clone)]
@@ -45,12 +49,8 @@ pub struct DriverSettings {
     pub tls_directory: PathBuf,
     /// Directory with one DSN file per database.
     pub dsn_directory: PathBuf,
-    /// File with the URL from `spec.presence.redis`. Unused without that field.
-    pub redis_url_file: PathBuf,
-    /// File with the secret from `spec.calls.turn`. Unused without that field.
-    pub turn_secret_file: PathBuf,
-    /// Directory with the keys from `spec.attachments.s3`. Unused without that field.
-    pub s3_credentials_directory: PathBuf,
+    /// Where the files of [`secret_files`] are.
+    pub secret_files: Provision,
     /// A directory that all nodes share, for attachments if no bucket is configured.
     pub attachments_directory: Option<PathBuf>,
     /// Directory of each listener's externally issued certificate. Empty if the node's environment provides
@@ -127,13 +127,7 @@ pub fn databases(cluster: &TimCluster) -> Vec<String> {
 pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<String, Report> {
     restrictions::check(cluster)?;
     let mut table = own(cluster, surroundings);
-    if cluster.spec.presence.redis.is_some() {
-        let file = surroundings.redis_url_file.display().to_string();
-        merge(&mut table, placed("presence.redis.url_file", file.into()));
-    }
     if let Some(turn) = &cluster.spec.calls.turn {
-        let file = surroundings.turn_secret_file.display().to_string();
-        merge(&mut table, placed("calls.turn_secret_file", file.into()));
         merge(&mut table, placed("calls.turn_urls", turn.urls.clone().into()));
     }
     // Older nodes reject these keys, so defaults are omitted.
@@ -170,6 +164,7 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
             .with_remedy("remove the key from spec.config.inline"));
     }
     merge(&mut table, attachment_storage(cluster, surroundings, &inline)?);
+    merge(&mut table, secret_paths(cluster, surroundings, &inline)?);
     merge(&mut table, inline);
     let text = toml::to_string(&table).map_err(|error| invalid(&error.to_string()))?;
     let config = read(&text)?;
@@ -192,6 +187,32 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
     Ok(text)
 }
 
+/// Returns the settings that name the files of [`secret_files`].
+fn secret_paths(
+    cluster: &TimCluster,
+    surroundings: &DriverSettings,
+    inline: &Table,
+) -> Result<Table, Report> {
+    let mut table = Table::new();
+    for secret in secret_files(&cluster.spec) {
+        for file in &secret.files {
+            if holds(inline, &file.setting) {
+                return Err(overridden(&file.setting, secret.volume.field));
+            }
+            let path = secret.path(file, &surroundings.secret_files);
+            merge(
+                &mut table,
+                placed(&file.setting, path.display().to_string().into()),
+            );
+        }
+    }
+    Ok(table)
+}
+
+fn overridden(key: &str, field: &str) -> Report {
+    invalid(&format!("{key} is derived from {field} and cannot be overridden"))
+}
+
 /// Selects the spec's bucket, or else the shared directory unless `config.inline` names a bucket.
 fn attachment_storage(
     cluster: &TimCluster,
@@ -205,12 +226,10 @@ fn attachment_storage(
             directory.map(|path| placed("attachments.directory", path.display().to_string().into()));
         return Ok(section.unwrap_or_default());
     };
-    let section = attachments::s3_section(s3, &surroundings.s3_credentials_directory);
+    let section = attachments::s3_section(s3);
     let mut keys = section.keys().map(|key| format!("attachments.s3.{key}"));
     match keys.find(|key| holds(inline, key)) {
-        Some(key) => Err(invalid(&format!(
-            "{key} is derived from spec.attachments.s3 and cannot be overridden"
-        ))),
+        Some(key) => Err(overridden(&key, "spec.attachments.s3")),
         None => Ok(placed("attachments.s3", section.into())),
     }
 }
@@ -551,9 +570,7 @@ mod tests {
             administrator_token_file: Some("/a/token".into()),
             tls_directory: "/tls".into(),
             dsn_directory: "/dsn".into(),
-            redis_url_file: "/r/url".into(),
-            turn_secret_file: "/t/secret".into(),
-            s3_credentials_directory: "/s3".into(),
+            secret_files: Provision::Copied("/keys".into()),
             attachments_directory: Some("/files".into()),
             certificates: BTreeMap::new(),
             node: Some(NodeIdentity {
@@ -588,6 +605,10 @@ mod tests {
             (
                 json!({"attachments": s3("b"), "config": inline}),
                 "cannot be overridden",
+            ),
+            (
+                json!({"attachments": s3("b"), "config": {"inline": {"attachments.s3.access_key_id_file": "/id"}}}),
+                "access_key_id_file is derived from spec.attachments.s3",
             ),
         ] {
             let error = rendered(spec).unwrap_err().to_string();

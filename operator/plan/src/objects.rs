@@ -4,9 +4,7 @@
 //! listed here. Each object carries its hash in an annotation, and is not written again while that is
 //! unchanged.
 
-mod attachments;
 mod backup;
-mod calls;
 mod config;
 mod data_center;
 mod databases;
@@ -16,7 +14,6 @@ mod meta;
 mod overlay;
 mod pod;
 mod policy;
-mod presence;
 mod requests;
 mod routes;
 mod services;
@@ -77,12 +74,6 @@ pub mod paths {
     pub const EXTRA: &str = "/etc/tim/extra";
     /// Directory of the file in which the kubelet publishes the pod's zone annotation.
     pub const ZONE: &str = "/etc/tim/zone";
-    /// Directory of the Redis URL.
-    pub const REDIS: &str = "/etc/tim/redis";
-    /// Directory of the TURN server's shared secret.
-    pub const TURN: &str = "/etc/tim/turn";
-    /// Directory of the S3 credentials.
-    pub const S3: &str = "/etc/tim/s3";
     /// Directory of the link key.
     pub const LINK: &str = "/etc/tim/link";
     /// Directory of the federation key and settings.

@@ -32,9 +32,7 @@ impl Supervisor {
         let settings = settings.map(|_| self.directory.federation_settings());
         self.runner
             .use_further_configuration(settings.chain(further.files.clone()).collect());
-        crate::presence::write(&self.store, &self.directory, &cluster)?;
-        crate::calls::write(&self.store, &self.directory, &cluster)?;
-        crate::attachments::write_credentials(&self.store, &self.directory, &cluster)?;
+        crate::secret_files::write(&self.store, &self.directory, &cluster)?;
         let issued = certificates::write(&self.store, &self.directory, &cluster)?;
         issued.leave_out_missing(&mut cluster);
         self.runner.use_certificates(issued.folders);

@@ -1,7 +1,5 @@
 //! The nodes' backup destination, and the init container that restores a backup.
 
-use std::path::Path;
-
 use serde_json::{Value, json};
 use tim_catalogue::{Report, configuration};
 use tim_crds::{
@@ -130,7 +128,13 @@ fn restore_container(mut container: Value, restore: &Restore) -> Value {
 impl Bucket {
     fn render(&self, s3: &S3, node_toml: &str) -> Result<String, Report> {
         let invalid = |observed: String| Report::new(&configuration::INVALID_VALUE, observed);
-        let section = s3_section(s3, Path::new(self.directory));
+        let mut section = s3_section(s3);
+        for file in s3.credentials_secret_ref.iter().flat_map(credential_files) {
+            section.insert(
+                file.setting.into(),
+                format!("{}/{}", self.directory, file.name).into(),
+            );
+        }
         let whole: Table = toml::from_str(node_toml).unwrap_or_default();
         let inline = whole.get("backup");
         let is_set = |key: &str| inline.and_then(|inline| inline.get("s3")?.get(key)).is_some();
@@ -168,7 +172,7 @@ impl Bucket {
         let file = json!({"key": self.file, "path": self.file});
         let mut sources = vec![json!({"secret": {"name": source.config_secret, "items": [file]}})];
         if let Some(reference) = &s3.credentials_secret_ref {
-            let items = credential_files(reference).map(|(key, path)| json!({"key": key, "path": path}));
+            let items = credential_files(reference).map(|file| json!({"key": file.key, "path": file.name}));
             sources.push(json!({"secret": {"name": reference.name, "items": items, "optional": true}}));
         }
         json!({"name": self.volume, "projected": {"defaultMode": SECRET_MODE, "sources": sources}})

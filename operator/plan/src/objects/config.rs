@@ -17,6 +17,7 @@ use super::{CONFIG_COMPONENT, Source, meta::metadata, paths};
 use crate::{
     names,
     node_config::{DriverSettings, check_secrets, inline, render},
+    secret_files::Provision,
     trust,
 };
 
@@ -128,9 +129,7 @@ fn node_toml(cluster: &TimCluster) -> Result<String, Report> {
             administrator_token_file: None,
             tls_directory: paths::TLS.into(),
             dsn_directory: paths::DATABASES.into(),
-            turn_secret_file: format!("{}/{}", paths::TURN, super::calls::SECRET_FILE).into(),
-            redis_url_file: format!("{}/{}", paths::REDIS, super::presence::URL_FILE).into(),
-            s3_credentials_directory: paths::S3.into(),
+            secret_files: Provision::Mounted,
             attachments_directory: None,
             certificates: BTreeMap::new(),
             node: None,

@@ -9,12 +9,18 @@ use tim_crds::{
 };
 
 use super::{
-    CONTAINER, Source, ZONE_VOLUME, attachments, calls, config, data_center, federation,
-    listener_certificates,
+    CONTAINER, Source, ZONE_VOLUME, config, data_center, federation, listener_certificates,
     meta::{all_labels, selector_labels, set_unless_empty},
-    overlay, paths, presence, requests,
+    overlay, paths, requests,
 };
-use crate::{action::SecretKind, common_metadata, databases::LIST_FILE, names, provided_key, trust};
+use crate::{
+    action::SecretKind,
+    common_metadata,
+    databases::LIST_FILE,
+    names, provided_key,
+    secret_files::{SecretFiles, secret_files},
+    trust,
+};
 
 /// File with the pod's zone.
 const ZONE_FILE: &str = "zone";
@@ -243,10 +249,10 @@ fn mounts(source: &Source<'_>) -> Value {
     };
     let certificates = listener_certificates::mounts(source);
     let mounts = mounts.into_iter().map(mount).chain(certificates);
-    let optional = presence::mount(source)
-        .into_iter()
-        .chain(attachments::mount(source))
-        .chain(calls::mount(source))
+    let secrets = secret_files(&source.cluster.spec);
+    let optional = secrets
+        .iter()
+        .map(SecretFiles::pod_mount)
         .chain(data_center::mount(source))
         .chain(federation::mount(source));
     mounts.chain(optional).collect()
@@ -306,9 +312,11 @@ fn volumes(source: &Source<'_>) -> Value {
         ));
     }
     volumes.extend(listener_certificates::volumes(source));
-    volumes.extend(presence::volume(source));
-    volumes.extend(attachments::volume(source));
-    volumes.extend(calls::volume(source));
+    volumes.extend(
+        secret_files(&source.cluster.spec)
+            .iter()
+            .map(SecretFiles::pod_volume),
+    );
     volumes.extend(data_center::volume(source));
     volumes.extend(federation::volume(source));
     volumes.into()
