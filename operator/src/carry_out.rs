@@ -16,6 +16,7 @@ use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::fmt::Debug;
+use tim_control::Call;
 use tim_crds::labels;
 use tim_plan::Action;
 
@@ -72,8 +73,15 @@ pub(crate) async fn action(
             uid,
             deadline,
             leave_control_group,
-        } => nodes::drain(context, seen, node, uid, *deadline, *leave_control_group).await,
-        Action::Undrain { node, uid } => nodes::undrain(context, seen, node, uid).await,
+        } => {
+            let call = Call::Drain {
+                uid: uid.clone(),
+                deadline: *deadline,
+                leave_control_group: *leave_control_group,
+            };
+            nodes::request(context, seen, node, Some(uid), call).await
+        }
+        Action::Undrain { node, uid } => nodes::request(context, seen, node, Some(uid), Call::Undrain).await,
         Action::DeleteNode { node, uid, reason } => nodes::delete(context, seen, node, uid, *reason).await,
         Action::Backup(action) => backups::action(context, cluster, action).await,
         Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
@@ -81,9 +89,19 @@ pub(crate) async fn action(
         Action::FinishRepartition { name } => repartitions::finish(context, cluster, name).await,
         Action::DeleteRepartition { name } => repartitions::delete(context, cluster, name).await,
         Action::AcknowledgeRewind { epoch, via } => {
-            nodes::acknowledge_rewind(context, seen, *epoch, via).await
+            nodes::request(
+                context,
+                seen,
+                via,
+                None,
+                Call::AcknowledgeRewind { epoch: *epoch },
+            )
+            .await
         }
-        Action::RemoveVoter { voter, via } => nodes::remove_voter(context, seen, voter, via).await,
+        Action::RemoveVoter { voter, via } => {
+            let call = Call::RemoveVoter { voter: voter.clone() };
+            nodes::request(context, seen, via, None, call).await
+        }
     }
 }
 

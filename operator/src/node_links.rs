@@ -225,20 +225,19 @@ impl NodeLinks {
     ///
     /// # Errors
     /// The node is unreachable or refuses the call. Its next status shows whether the call took effect.
-    pub(crate) async fn call<Reply, Call>(
+    #[tim_macros::boxed]
+    pub(crate) async fn send(
         &self,
         trust: &OperatorTrust,
         node: &NodeAddress,
-        operation: &str,
-        call: impl FnOnce(NodeControlClient<Channel>) -> Call,
-    ) -> Result<Reply, Failure>
-    where
-        Call: Future<Output = Result<tonic::Response<Reply>, tonic::Status>>,
-    {
-        self.call_within(CALL_TIMEOUT, trust, node, operation, call).await
+        call: tim_control::Call,
+    ) -> Result<tim_control::Response, Failure> {
+        let operation = call.operation();
+        self.call_within(CALL_TIMEOUT, trust, node, operation, |client| call.send(client))
+            .await
     }
 
-    /// As [`Self::call`], with another timeout.
+    /// As [`Self::send`], for any request and timeout.
     pub(crate) async fn call_within<Reply, Call>(
         &self,
         timeout: Duration,
@@ -262,9 +261,7 @@ impl NodeLinks {
             Ok(Ok(reply)) => Ok(reply.into_inner()),
             Ok(Err(status)) => {
                 self.forget(&node.uid);
-                let reason = std::error::Error::source(&status)
-                    .map_or_else(|| status.message().to_owned(), tim_catalogue::chain);
-                Err(failure(reason))
+                Err(failure(tim_control::failure_reason(&status)))
             }
             Err(_) => {
                 self.forget(&node.uid);

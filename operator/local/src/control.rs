@@ -6,6 +6,7 @@ use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
+use tim_control::Call;
 use tim_core::id::NodeName;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tim_proto::control::v1::{self as control, StatusReply};
@@ -91,224 +92,31 @@ impl Controls {
         .await
     }
 
-    /// Starts or continues a drain.
+    /// Sends a request with the default timeout.
     ///
     /// # Errors
-    /// The node did not respond in time.
-    pub async fn drain(
+    /// The node did not respond in time, or is too old for the request.
+    pub async fn send(
         &self,
         node: &str,
         address: SocketAddr,
-        request: control::DrainRequest,
-    ) -> Result<(), ControlError> {
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.drain(request).await
-        })
-        .await
-        .map(drop)
+        call: Call,
+    ) -> Result<tim_control::Response, ControlError> {
+        self.send_within(CALL_MAX, node, address, call).await
     }
 
-    /// Cancels a drain, so that the node serves again.
+    /// As [`Self::send`], with another timeout.
     ///
     /// # Errors
-    /// The node did not respond in time.
-    pub async fn undrain(&self, node: &str, address: SocketAddr) -> Result<(), ControlError> {
-        let request = control::UndrainRequest::default();
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.undrain(request).await
-        })
-        .await
-        .map(drop)
-    }
-
-    /// Asks the node to remove a permanently lost voter from the control group.
-    ///
-    /// # Errors
-    /// The node did not respond in time, or refused.
-    pub async fn remove_voter(
+    /// The node did not respond in time, or is too old for the request.
+    pub async fn send_within(
         &self,
-        node: &str,
-        address: SocketAddr,
-        voter: &str,
-    ) -> Result<(), ControlError> {
-        let request = control::RemoveVoterRequest {
-            node: voter.to_owned(),
-        };
-        let reply = self
-            .call(node, address, CALL_MAX, |mut client| async move {
-                client.remove_voter(request).await
-            })
-            .await?;
-        if reply.removed {
-            return Ok(());
-        }
-        let reason = reply.cause.map_or_else(
-            || "not removed yet".to_owned(),
-            |cause| format!("{} {}", cause.code, cause.detail),
-        );
-        Err(ControlError {
-            node: node.to_owned(),
-            reason,
-        })
-    }
-
-    /// Asks the node to recover the control group. Returns the cause if it refused or failed.
-    ///
-    /// # Errors
-    /// The node did not respond in time.
-    pub async fn recover(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        force: bool,
         limit: Duration,
-    ) -> Result<Option<control::Cause>, ControlError> {
-        let request = control::RecoverControlGroupRequest { force };
-        let call = self.call(node, address, limit, |mut client| async move {
-            client.recover_control_group(request).await
-        });
-        Ok(call.await?.cause)
-    }
-
-    /// Confirms the rewinds up to the latest one, which has this epoch.
-    ///
-    /// # Errors
-    /// The node did not respond in time, or refused.
-    pub async fn acknowledge_rewind(
-        &self,
         node: &str,
         address: SocketAddr,
-        epoch: u64,
-    ) -> Result<(), ControlError> {
-        let request = control::AcknowledgeRewindRequest { epoch };
-        let call = self.call(node, address, CALL_MAX, |mut client| async move {
-            client.acknowledge_rewind(request).await
-        });
-        call.await?.cause.map_or(Ok(()), |cause| {
-            Err(ControlError {
-                node: node.to_owned(),
-                reason: format!("{} {}", cause.code, cause.detail),
-            })
-        })
-    }
-
-    /// Requests one run of session rebalancing. Returns the cause if it did not start.
-    ///
-    /// # Errors
-    /// The node did not respond in time.
-    pub async fn rebalance(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        limit: Duration,
-    ) -> Result<Option<control::Cause>, ControlError> {
-        let call = self.call(node, address, limit, |mut client| async move {
-            client.rebalance(control::RebalanceRequest { start: true }).await
-        });
-        Ok(call.await?.cause)
-    }
-
-    /// Announces a switchover. Returns the cause if the node refused.
-    ///
-    /// # Errors
-    /// The node did not respond in time.
-    pub async fn announce_switchover(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        request: control::AnnounceSwitchoverRequest,
-        limit: Duration,
-    ) -> Result<Option<control::Cause>, ControlError> {
-        let call = self.call(node, address, limit, |mut client| async move {
-            client.announce_switchover(request).await
-        });
-        Ok(call.await?.cause)
-    }
-
-    /// Starts a repartition, or returns its status if it has already started.
-    ///
-    /// # Errors
-    /// The node did not respond in time.
-    pub async fn start_repartition(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        request: control::StartRepartitionRequest,
-    ) -> Result<control::RepartitionReply, ControlError> {
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.start_repartition(request).await
-        })
-        .await
-    }
-
-    /// Validates a repartition and estimates its size, without changing anything.
-    ///
-    /// # Errors
-    /// The node did not respond in time, or is too old for this call.
-    pub async fn estimate_repartition(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        request: control::StartRepartitionRequest,
-    ) -> Result<control::RepartitionReply, ControlError> {
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.estimate_repartition(request).await
-        })
-        .await
-    }
-
-    /// Replaces the settings of a running repartition.
-    ///
-    /// # Errors
-    /// The node did not respond in time, or is too old for this call.
-    pub async fn update_repartition(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        request: control::UpdateRepartitionRequest,
-    ) -> Result<control::RepartitionReply, ControlError> {
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.update_repartition(request).await
-        })
-        .await
-    }
-
-    /// Queries the status of a repartition.
-    ///
-    /// # Errors
-    /// The node did not respond in time.
-    pub async fn repartition_status(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        operation_id: &str,
-    ) -> Result<control::RepartitionReply, ControlError> {
-        let request = control::RepartitionStatusRequest {
-            operation_id: operation_id.to_owned(),
-        };
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.repartition_status(request).await
-        })
-        .await
-    }
-
-    /// Cancels a repartition.
-    ///
-    /// # Errors
-    /// The node did not respond in time.
-    pub async fn cancel_repartition(
-        &self,
-        node: &str,
-        address: SocketAddr,
-        operation_id: &str,
-    ) -> Result<control::RepartitionReply, ControlError> {
-        let request = control::CancelRepartitionRequest {
-            operation_id: operation_id.to_owned(),
-        };
-        self.call(node, address, CALL_MAX, |mut client| async move {
-            client.cancel_repartition(request).await
-        })
-        .await
+        call: Call,
+    ) -> Result<tim_control::Response, ControlError> {
+        self.call(node, address, limit, |client| call.send(client)).await
     }
 
     async fn call<T, F>(
@@ -332,9 +140,7 @@ impl Controls {
                 if status.code() != Code::FailedPrecondition && status.code() != Code::InvalidArgument {
                     self.forget(address);
                 }
-                let reason = std::error::Error::source(&status)
-                    .map_or_else(|| status.message().to_owned(), tim_catalogue::chain);
-                failed(reason)
+                failed(tim_control::failure_reason(&status))
             })
         };
         match tokio::time::timeout(limit, attempt).await {

@@ -1,106 +1,28 @@
-//! Actions on individual nodes: drain, undrain, delete, and removal from the control group.
+//! Actions on individual nodes: requests to their control API, and the deletion of their pods.
 
 use super::objects::{gone, namespaced, only};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::node_links::{NodeAddress, OperatorTrust};
 use crate::observe::ObservedCluster;
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::runtime::events::EventType;
+use tim_control::Call;
 use tim_plan::action::DeleteReason;
-use tim_proto::control::v1::{AcknowledgeRewindRequest, DrainRequest, RemoveVoterRequest, UndrainRequest};
 
-pub(super) async fn acknowledge_rewind(
-    context: &Context,
-    seen: &ObservedCluster,
-    epoch: u64,
-    via: &str,
-) -> Result<(), Failure> {
-    let (trust, address) = reach(seen, via, None)?;
-    let request = AcknowledgeRewindRequest { epoch };
-    let call = context.links.call(
-        &trust,
-        address,
-        "acknowledge a rewind through",
-        |mut control| async move { control.acknowledge_rewind(request).await },
-    );
-    call.await?.cause.map_or(Ok(()), |cause| {
-        Err(Failure::Node {
-            operation: "acknowledge the rewind".to_owned(),
-            reason: cause.detail,
-        })
-    })
-}
-
-/// Starts or continues a drain. Its ID is the pod's UID.
-pub(super) async fn drain(
+/// Sends a request whose refusal fails the action. With `uid`, only that pod of the node receives it.
+pub(super) async fn request(
     context: &Context,
     seen: &ObservedCluster,
     node: &str,
-    uid: &str,
-    deadline: Option<Timestamp>,
-    leave_control_group: bool,
+    uid: Option<&str>,
+    call: Call,
 ) -> Result<(), Failure> {
-    let (trust, address) = reach(seen, node, Some(uid))?;
-    let request = DrainRequest {
-        drain_id: uid.to_owned(),
-        deadline_ms: deadline.map_or(0, Timestamp::as_millisecond),
-        leave_control_group,
-    };
-    context
-        .links
-        .call(&trust, address, "drain", |mut control| async move {
-            control.drain(request).await
-        })
-        .await?;
-    Ok(())
-}
-
-/// Cancels a drain, so that the node serves again.
-pub(super) async fn undrain(
-    context: &Context,
-    seen: &ObservedCluster,
-    node: &str,
-    uid: &str,
-) -> Result<(), Failure> {
-    let (trust, address) = reach(seen, node, Some(uid))?;
-    let request = UndrainRequest {
-        drain_id: String::new(),
-    };
-    context
-        .links
-        .call(&trust, address, "undrain", |mut control| async move {
-            control.undrain(request).await
-        })
-        .await?;
-    Ok(())
-}
-
-/// Asks a serving node to remove a lost voter from the control group.
-pub(super) async fn remove_voter(
-    context: &Context,
-    seen: &ObservedCluster,
-    voter: &str,
-    via: &str,
-) -> Result<(), Failure> {
-    let (trust, address) = reach(seen, via, None)?;
-    let request = RemoveVoterRequest {
-        node: voter.to_owned(),
-    };
-    let call = |mut control: tim_proto::control::v1::node_control_client::NodeControlClient<_>| async move {
-        control.remove_voter(request).await
-    };
-    let reply = context
-        .links
-        .call(&trust, address, "remove a voter through", call)
-        .await?;
-    match reply.cause {
-        Some(cause) if !reply.removed => Err(Failure::Node {
-            operation: format!("remove {voter} from the control group"),
-            reason: cause.detail,
-        }),
-        _ => Ok(()),
+    let (trust, address) = reach(seen, node, uid)?;
+    let operation = format!("{} {node}", call.operation());
+    match context.links.send(&trust, address, call).await?.refusal_text() {
+        Some(reason) => Err(Failure::Node { operation, reason }),
+        None => Ok(()),
     }
 }
 

@@ -15,11 +15,11 @@ use kube::ResourceExt as _;
 use kube::api::Api;
 use kube::runtime::controller::Action;
 use std::sync::Arc;
+use tim_control::{Call, Response};
 use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_plan::control_api;
 use tim_plan::observed::{NodeReport, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Observed, OperationLookup};
-use tim_proto::control::v1::{CancelRepartitionRequest, RepartitionReply, RepartitionStatusRequest};
 
 /// The connection details of a cluster's nodes.
 pub(super) struct Nodes {
@@ -138,23 +138,17 @@ async fn observe(
 async fn known(context: &Context, nodes: &Nodes, operation_id: &str) -> OperationLookup {
     let mut known = OperationLookup::Silence;
     for node in &nodes.answering {
-        let request = RepartitionStatusRequest {
+        let call = Call::RepartitionStatus {
             operation_id: operation_id.to_owned(),
         };
-        let call = context.links.call(
-            &nodes.trust,
-            node,
-            "query a repartition at",
-            |mut control| async move { control.repartition_status(request).await },
-        );
-        match call.await {
-            Ok(RepartitionReply {
-                repartition: Some(operation),
-                ..
-            }) => {
-                return OperationLookup::Report(Box::new(control_api::operation_report(operation)));
-            }
-            Ok(_) => known = OperationLookup::Nothing,
+        match context
+            .links
+            .send(&nodes.trust, node, call)
+            .await
+            .map(Response::lookup)
+        {
+            Ok(report @ OperationLookup::Report(_)) => return report,
+            Ok(nothing) => known = nothing,
             Err(failure) => tracing::debug!(%failure, "node request failed"),
         }
     }
@@ -189,48 +183,13 @@ async fn apply(
     nodes: Option<&Nodes>,
     action: &planner::Action,
 ) -> Result<Option<(String, String)>, Failure> {
-    let refused = match action {
-        planner::Action::AddFinalizer => {
-            write_finalizer(context, repartition, true).await?;
-            None
-        }
-        planner::Action::RemoveFinalizer => {
-            write_finalizer(context, repartition, false).await?;
-            None
-        }
-        planner::Action::Start(start) => {
-            let request = control_api::start_request(start);
-            let links = &context.links;
-            let (trust, node) = driver(nodes)?;
-            let start = links.call(trust, node, "start a repartition at", |mut control| async move {
-                control.start_repartition(request).await
-            });
-            start.await?.cause
-        }
-        planner::Action::Update {
-            operation_id,
-            settings,
-        } => {
-            let request = control_api::update_request(operation_id, settings);
-            let links = &context.links;
-            let (trust, node) = driver(nodes)?;
-            let update = links.call(trust, node, "update a repartition at", |mut control| async move {
-                control.update_repartition(request).await
-            });
-            update.await?.cause
-        }
-        planner::Action::Cancel { operation_id } => {
-            let request = CancelRepartitionRequest {
-                operation_id: operation_id.clone(),
-            };
-            let links = &context.links;
-            let (trust, node) = driver(nodes)?;
-            let cancel = links.call(trust, node, "cancel a repartition at", |mut control| async move {
-                control.cancel_repartition(request).await
-            });
-            cancel.await?.cause
-        }
+    let Some(call) = Call::of_repartition(action) else {
+        let is_added = matches!(action, planner::Action::AddFinalizer);
+        write_finalizer(context, repartition, is_added).await?;
+        return Ok(None);
     };
+    let (trust, node) = driver(nodes)?;
+    let refused = context.links.send(trust, node, call).await?.refusal;
     Ok(refused.map(|cause| (cause.code, cause.detail)))
 }
 

@@ -11,16 +11,10 @@ use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
 use tim_catalogue::{Report, command_line, node};
+use tim_control::Call;
 use tim_crds::TimCluster;
 use tim_crds::labels::{self, NodeRequest, REBALANCE_REQUEST, RECOVER_REQUEST, SWITCHOVER_REQUEST};
 use tim_plan::observed::ReportedState;
-use tim_proto::control::v1::{AnnounceSwitchoverRequest, RebalanceRequest, RecoverControlGroupRequest};
-
-enum Call {
-    Recover(RecoverControlGroupRequest),
-    Rebalance,
-    Switchover(AnnounceSwitchoverRequest),
-}
 
 /// Parses an annotation's value. The error is the form that it must have.
 fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
@@ -29,10 +23,10 @@ fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
         let (database, seconds) = value.split_once('/').ok_or(form)?;
         let database = database.to_owned();
         let seconds = seconds.parse().map_err(|_| form)?;
-        Ok(Call::Switchover(AnnounceSwitchoverRequest { database, seconds }))
+        Ok(Call::AnnounceSwitchover { database, seconds })
     } else if kind == RECOVER_REQUEST {
         let force = value == labels::RECOVER_FORCE;
-        let call = Call::Recover(RecoverControlGroupRequest { force });
+        let call = Call::Recover { force };
         (force || value == "true")
             .then_some(call)
             .ok_or("\"true\" or \"force\"")
@@ -95,38 +89,8 @@ async fn request(context: &Context, nodes: Option<&Nodes>, kind: NodeRequest, ca
     let Some((trust, address)) = serving else {
         return unreachable("no node is serving".to_owned());
     };
-    let outcome = match call {
-        Call::Recover(request) => {
-            let call = context.links.call(
-                trust,
-                address,
-                "recover the control group at",
-                |mut control| async move { control.recover_control_group(request).await },
-            );
-            call.await.map(|reply| reply.cause)
-        }
-        Call::Switchover(request) => {
-            let call = context.links.call(
-                trust,
-                address,
-                "announce a switchover, which needs 0.5.0, at",
-                |mut control| async move { control.announce_switchover(request).await },
-            );
-            call.await.map(|reply| reply.cause)
-        }
-        Call::Rebalance => {
-            let call = context.links.call(
-                trust,
-                address,
-                "start rebalancing, which needs 0.5.0, at",
-                |mut control| async move { control.rebalance(RebalanceRequest { start: true }).await },
-            );
-            call.await.map(|reply| reply.cause)
-        }
-    };
-    match outcome {
-        Ok(None) => kind.success.to_owned(),
-        Ok(Some(cause)) => format!("{} {}", cause.code, cause.detail),
+    match context.links.send(trust, address, call).await {
+        Ok(response) => response.refusal_text().unwrap_or_else(|| kind.success.to_owned()),
         Err(failure) => unreachable(failure.to_string()),
     }
 }

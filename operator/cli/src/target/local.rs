@@ -14,6 +14,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::{command_line, node};
+use tim_control::Call;
 use tim_crds::cluster::{ClusterPhase, Database, SecretKey, StorageKeyStatus, TimClusterStatus};
 use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_crds::{TimCluster, TimRepartition};
@@ -23,11 +24,10 @@ use tim_local::documents::{add_split_database, remove_split_database, split_data
 use tim_local::lock::SupervisorLock;
 use tim_local::objects::{ObjectError, ObjectStore};
 use tim_local::view::{self, ClusterView, NodeView};
-use tim_plan::control_api;
 use tim_plan::names::ONLY_DATABASE;
 use tim_plan::observed::RepartitionSummary;
 use tim_plan::repartition::Start;
-use tim_proto::control::v1::{AnnounceSwitchoverRequest, Cause, NodeState};
+use tim_proto::control::v1::{Cause, NodeState};
 
 /// The clusters of one directory.
 #[derive(Debug, Clone)]
@@ -130,6 +130,15 @@ impl LocalTarget {
         let controls = Controls::load(&self.directory.cluster(cluster).tls(), &seen.cluster.cluster_id());
         let controls = controls.map_err(|error| Failure::unexpected(&error))?;
         Ok((controls, name, address))
+    }
+
+    /// Sends a request to a serving node, and returns the cause if it refuses.
+    async fn request(&self, cluster: &str, call: Call, limit: Duration) -> Outcome<Option<Cause>> {
+        let (controls, name, address) = self.serving_node(cluster).await?;
+        match controls.send_within(limit, &name, address, call).await {
+            Ok(response) => Ok(response.refusal),
+            Err(error) => Err(Failure::new(&node::NODE_UNREACHABLE, error.to_string())),
+        }
     }
 
     fn store(&self) -> ObjectStore {
@@ -291,7 +300,7 @@ impl Target for LocalTarget {
             // Without a target, the nodes skip its checks.
             start.request.target = None;
         }
-        let reply = controls.estimate_repartition(&node, address, control_api::start_request(&start));
+        let reply = controls.send(&node, address, Call::EstimateRepartition(start));
         reply.await.map_or_else(
             |_| Estimate::default(),
             |reply| Estimate {
@@ -301,7 +310,7 @@ impl Target for LocalTarget {
                     .as_ref()
                     .is_some_and(|estimate| estimate.standbys_unknown),
                 seconds: reply.repartition.and_then(|estimate| estimate.eta_seconds),
-                obstacle: reply.cause,
+                obstacle: reply.refusal,
             },
         )
     }
@@ -397,25 +406,17 @@ impl Target for LocalTarget {
         seconds: u32,
         limit: Duration,
     ) -> Outcome<Option<Cause>> {
-        let (controls, name, address) = self.serving_node(cluster).await?;
-        let request = AnnounceSwitchoverRequest {
-            database: database.to_owned(),
-            seconds,
-        };
-        let reply = controls.announce_switchover(&name, address, request, limit).await;
-        reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
+        let database = database.to_owned();
+        self.request(cluster, Call::AnnounceSwitchover { database, seconds }, limit)
+            .await
     }
 
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
-        let (controls, name, address) = self.serving_node(cluster).await?;
-        let reply = controls.rebalance(&name, address, limit).await;
-        reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
+        self.request(cluster, Call::Rebalance, limit).await
     }
 
     async fn recover(&self, cluster: &str, force: bool, limit: Duration) -> Outcome<Option<Cause>> {
-        let (controls, name, address) = self.serving_node(cluster).await?;
-        let reply = controls.recover(&name, address, force, limit).await;
-        reply.map_err(|error| Failure::new(&node::NODE_UNREACHABLE, error.to_string()))
+        self.request(cluster, Call::Recover { force }, limit).await
     }
 }
 

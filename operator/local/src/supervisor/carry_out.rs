@@ -13,10 +13,10 @@ use jiff::Timestamp;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tim_control::Call;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::action::DeleteReason;
 use tim_plan::{Action, SecretKind};
-use tim_proto::control::v1::DrainRequest;
 
 /// An action failed. The next plan retries it if it is still needed.
 #[derive(Debug, thiserror::Error)]
@@ -73,11 +73,17 @@ impl Supervisor {
                 uid,
                 deadline,
                 leave_control_group,
-            } => self.drain(node, uid, *deadline, *leave_control_group).await,
+            } => {
+                let call = Call::Drain {
+                    uid: uid.clone(),
+                    deadline: *deadline,
+                    leave_control_group: *leave_control_group,
+                };
+                self.request(node, self.address_of(node, uid)?, call).await
+            }
             Action::Undrain { node, uid } => {
-                let controls = self.asking()?;
-                let address = self.address_of(node, uid)?;
-                Ok(controls.undrain(node, address).await?)
+                self.request(node, self.address_of(node, uid)?, Call::Undrain)
+                    .await
             }
             Action::DeleteNode { node, uid, reason } => {
                 self.runner
@@ -85,12 +91,12 @@ impl Supervisor {
                 Ok(())
             }
             Action::AcknowledgeRewind { epoch, via } => {
-                let address = self.running_address(via)?;
-                Ok(self.asking()?.acknowledge_rewind(via, address, *epoch).await?)
+                let call = Call::AcknowledgeRewind { epoch: *epoch };
+                self.request(via, self.running_address(via)?, call).await
             }
             Action::RemoveVoter { voter, via } => {
-                let address = self.running_address(via)?;
-                Ok(self.asking()?.remove_voter(via, address, voter).await?)
+                let call = Call::RemoveVoter { voter: voter.clone() };
+                self.request(via, self.running_address(via)?, call).await
             }
             Action::CreateRepartition(step) => self.create_repartition(step),
             Action::CancelRepartition { name } => self.cancel_repartition(name),
@@ -159,21 +165,17 @@ impl Supervisor {
         Ok(())
     }
 
-    async fn drain(
-        &self,
-        node: &str,
-        uid: &str,
-        deadline: Option<Timestamp>,
-        leave_control_group: bool,
-    ) -> Result<(), ActionError> {
-        let request = DrainRequest {
-            drain_id: uid.to_owned(),
-            deadline_ms: deadline.map_or(0, Timestamp::as_millisecond),
-            leave_control_group,
-        };
-        let controls = self.asking()?;
-        let address = self.address_of(node, uid)?;
-        Ok(controls.drain(node, address, request).await?)
+    /// Sends a request whose refusal fails the action.
+    async fn request(&self, node: &str, address: SocketAddr, call: Call) -> Result<(), ActionError> {
+        let response = self.asking()?.send(node, address, call).await?;
+        match response.refusal_text() {
+            Some(reason) => Err(ControlError {
+                node: node.to_owned(),
+                reason,
+            }
+            .into()),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn asking(&self) -> Result<Arc<crate::control::Controls>, ActionError> {

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
+use tim_control::{Call, Response};
 use tim_crds::{TimRepartition, labels};
-use tim_plan::control_api;
 use tim_plan::observed::{Observed, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Action, OperationLookup};
 
@@ -164,13 +164,12 @@ impl Supervisor {
             return known;
         };
         for (node, address) in self.answering() {
-            match controls.repartition_status(&node, address, operation_id).await {
-                Ok(reply) => match reply.repartition {
-                    Some(operation) => {
-                        return OperationLookup::Report(Box::new(control_api::operation_report(operation)));
-                    }
-                    None => known = OperationLookup::Nothing,
-                },
+            let call = Call::RepartitionStatus {
+                operation_id: operation_id.to_owned(),
+            };
+            match controls.send(&node, address, call).await.map(Response::lookup) {
+                Ok(report @ OperationLookup::Report(_)) => return report,
+                Ok(nothing) => known = nothing,
                 Err(error) => tracing::debug!(%error, "request to a node failed"),
             }
         }
@@ -197,31 +196,12 @@ impl Supervisor {
         actions: &[Action],
     ) -> Result<Option<(String, String)>, ActionError> {
         for action in actions {
-            let refused = match action {
-                Action::AddFinalizer => self.set_repartition_finalizer(name, true)?,
-                Action::RemoveFinalizer => self.set_repartition_finalizer(name, false)?,
-                Action::Start(start) => {
-                    let request = control_api::start_request(start);
-                    let (controls, node, address) = self.driver()?;
-                    controls.start_repartition(&node, address, request).await?.cause
-                }
-                Action::Update {
-                    operation_id,
-                    settings,
-                } => {
-                    let request = control_api::update_request(operation_id, settings);
-                    let (controls, node, address) = self.driver()?;
-                    controls.update_repartition(&node, address, request).await?.cause
-                }
-                Action::Cancel { operation_id } => {
-                    let (controls, node, address) = self.driver()?;
-                    controls
-                        .cancel_repartition(&node, address, operation_id)
-                        .await?
-                        .cause
-                }
+            let Some(call) = Call::of_repartition(action) else {
+                self.set_repartition_finalizer(name, matches!(action, Action::AddFinalizer))?;
+                continue;
             };
-            if let Some(cause) = refused {
+            let (controls, node, address) = self.driver()?;
+            if let Some(cause) = controls.send(&node, address, call).await?.refusal {
                 return Ok(Some((cause.code, cause.detail)));
             }
         }
@@ -235,11 +215,7 @@ impl Supervisor {
         Ok((controls, node, address))
     }
 
-    fn set_repartition_finalizer(
-        &self,
-        name: &str,
-        there: bool,
-    ) -> Result<Option<tim_proto::control::v1::Cause>, ActionError> {
+    fn set_repartition_finalizer(&self, name: &str, there: bool) -> Result<(), ActionError> {
         self.store
             .edit::<TimRepartition, ObjectError>(name, |repartition| {
                 let finalizers = repartition.finalizers_mut();
@@ -249,7 +225,7 @@ impl Supervisor {
                 }
                 Ok(())
             })?;
-        Ok(None)
+        Ok(())
     }
 }
 
