@@ -486,7 +486,7 @@ impl NodeReport {
 }
 
 /// An unfinished TimRepartition.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RepartitionSummary {
     pub name: String,
     /// Creation time. The oldest runs first.

@@ -26,7 +26,7 @@ use tim_crds::{
 use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 
 pub(crate) use checks::{defers_rollout, is_blocked};
-pub(crate) use concurrency::Concurrency;
+pub use concurrency::Concurrency;
 pub use hold::Hold;
 pub use movement::{Kind, Movement, Request, describe};
 pub(crate) use record::{first_created, last_status};

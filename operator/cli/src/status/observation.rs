@@ -1,6 +1,7 @@
 //! A snapshot of a cluster, independent of the target.
 
 use std::time::Duration;
+use tim_plan::observed::RepartitionSummary;
 use tim_proto::control::v1::StatusReply;
 
 /// Timeout of a node's status request.
@@ -104,8 +105,8 @@ pub struct RepartitionObservation {
     pub percent: i32,
     /// Estimated seconds until the copy is complete.
     pub eta_seconds: Option<u64>,
-    /// Its source and target, as far as known.
-    pub databases: Vec<String>,
+    /// Its databases and its place in the queue.
+    pub summary: RepartitionSummary,
     /// Why it is waiting.
     pub reason: Option<String>,
 }

@@ -8,6 +8,7 @@ use super::observation::{Controller, NodeObservation, Observation};
 use super::room;
 use std::time::Duration;
 use tim_catalogue::{Cause, command_line, kubernetes_rollout, node, storage};
+use tim_plan::observed::ReportedRange;
 use tim_plan::rewind;
 use tim_proto::control::v1::{ControlGroup, Database, NodeState, PartitionMap, StatusReply};
 
@@ -58,6 +59,20 @@ impl Observation {
         self.replies()
             .filter_map(|reply| reply.map.as_ref())
             .max_by_key(|map| tim_plan::control_api::recency(map))
+    }
+
+    /// Returns the partitions of [`Self::newest_map`] in slot order.
+    pub fn ranges(&self) -> Vec<ReportedRange> {
+        let reported = self.newest_map().into_iter().flat_map(|map| &map.ranges);
+        let mut ranges: Vec<_> = reported
+            .map(|range| ReportedRange {
+                from: range.from,
+                database: range.database.clone(),
+                epoch: range.epoch,
+            })
+            .collect();
+        ranges.sort_by_key(|range| range.from);
+        ranges
     }
 
     /// Returns the control group as reported by the node with the highest applied index.

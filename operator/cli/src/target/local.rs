@@ -486,11 +486,11 @@ pub(super) fn repartition_observations(repartitions: &[TimRepartition]) -> Vec<R
         let status = object.status.unwrap_or_default();
         let progress = status.progress.as_ref();
         Some(RepartitionObservation {
-            name: summary.name,
+            name: summary.name.clone(),
             phase: status.phase.as_str().into(),
             percent: progress.map_or(-1, |progress| progress.percent),
             eta_seconds: progress.and_then(|progress| u64::try_from(progress.eta_seconds?).ok()),
-            databases: summary.targets,
+            summary,
             reason: status.phase_reason,
         })
     };

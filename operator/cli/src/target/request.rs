@@ -165,18 +165,12 @@ impl Request {
 
 /// The partition map in slot order.
 fn ranges(observed: &Observation) -> Outcome<Vec<ReportedRange>> {
-    let Some(map) = observed.newest_map().filter(|map| !map.ranges.is_empty()) else {
+    let ranges = observed.ranges();
+    if ranges.is_empty() {
         let observed = "no node has reported the partition map yet";
         return Err(Failure::new(&tim_catalogue::node::NODE_UNREACHABLE, observed)
             .remedy("check with tim status that the nodes are serving"));
-    };
-    let reported = map.ranges.iter().map(|range| ReportedRange {
-        from: range.from,
-        database: range.database.clone(),
-        epoch: range.epoch,
-    });
-    let mut ranges: Vec<ReportedRange> = reported.collect();
-    ranges.sort_by_key(|range| range.from);
+    }
     Ok(ranges)
 }
 

@@ -66,7 +66,7 @@ fn check(observed: &Observation, database: &str, invocation: &Invocation) -> Out
         return refused(observed, format!("move it away with {command}"));
     }
     let mut running = observed.repartitions.iter();
-    if let Some(user) = running.find(|running| running.databases.iter().any(|used| used == database)) {
+    if let Some(user) = running.find(|running| running.summary.targets.iter().any(|used| used == database)) {
         let command = invocation.command(&format!("repartition status {cluster} {} --wait", user.name));
         let observed = format!("{} ({}) uses {database}", user.name, user.phase);
         return refused(observed, format!("wait for it to end: {command}"));
@@ -86,6 +86,7 @@ mod tests {
     use super::*;
     use crate::status::observation::{DeclaredDatabase, RepartitionObservation};
     use crate::status::verdict::tests::healthy;
+    use tim_plan::observed::RepartitionSummary;
 
     fn refusal(observed: &Observation, database: &str) -> String {
         let failure = check(observed, database, &Invocation::plain()).unwrap_err();
@@ -109,7 +110,10 @@ mod tests {
         observed.repartitions.push(RepartitionObservation {
             name: "chat-move-1".into(),
             phase: "Switched".into(),
-            databases: vec!["d2".into(), "d0".into()],
+            summary: RepartitionSummary {
+                targets: vec!["d2".into(), "d0".into()],
+                ..RepartitionSummary::default()
+            },
             ..RepartitionObservation::default()
         });
         assert!(refusal(&observed, "d2").contains("chat-move-1 (Switched) uses d2"));

@@ -1,6 +1,5 @@
 //! Why an operation cannot start yet.
 
-use jiff::Timestamp;
 use tim_catalogue::{Report, node, repartition, storage};
 use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus, repartition::RepartitionPhase};
 
@@ -148,16 +147,11 @@ fn ahead(observed: &Observed) -> Option<&RepartitionSummary> {
     let created = super::first_created(own);
     let name = own.metadata.name.as_deref().unwrap_or_default();
     let own_turn = (!begun, created, name);
-    fn turn(other: &RepartitionSummary) -> (bool, Option<Timestamp>, &str) {
-        (!other.started, Some(other.created), other.name.as_str())
-    }
-    let mut earlier: Vec<_> = observed.others.iter().collect();
-    earlier.retain(|other| !other.blocked && turn(other) < own_turn);
+    let earlier = observed.others.iter().filter(|other| other.turn() < own_turn);
     let movement = movement::describe(&own.spec.operation, &observed.ranges).ok();
-    let awaited = observed
+    observed
         .concurrency()
-        .awaited(movement.as_ref(), &earlier, &observed.ranges);
-    awaited.into_iter().min_by_key(|other| turn(other))
+        .first_awaited(movement.as_ref(), earlier, &observed.ranges)
 }
 
 /// Returns the nodes' reason for refusing to start the operation.

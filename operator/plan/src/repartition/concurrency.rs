@@ -1,6 +1,7 @@
 //! Which repartitions may run at once. The nodes enforce the same rule; the operator applies it to name the
 //! reason for a wait, and to choose the steps of a layout.
 
+use jiff::Timestamp;
 use tim_crds::TimCluster;
 
 use super::{Movement, describe};
@@ -10,19 +11,24 @@ use crate::observed::{Awaits, NodeReport, RepartitionSummary, ReportedRange};
 const CONCURRENCY_FEATURE_LEVEL: u32 = 6;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Concurrency {
+pub struct Concurrency {
     /// How many may run at once; at least 1.
     pub(crate) limit: u32,
 }
 
 impl Concurrency {
-    /// The feature level never falls, but a node that is starting may not know it yet.
     pub(crate) fn of<'a>(
         cluster: Option<&TimCluster>,
-        mut reports: impl Iterator<Item = &'a NodeReport>,
+        reports: impl Iterator<Item = &'a NodeReport>,
     ) -> Self {
         let wanted = cluster.and_then(|cluster| cluster.spec.partitioning.concurrent_moves);
-        let is_enabled = reports.any(|report| report.feature_level >= CONCURRENCY_FEATURE_LEVEL);
+        Self::new(wanted, reports.map(|report| report.feature_level))
+    }
+
+    /// Takes `partitioning.concurrentMoves`, and the feature level that each node reports. The level never
+    /// falls, but a node that is starting may not know it yet.
+    pub fn new(wanted: Option<u32>, mut feature_levels: impl Iterator<Item = u32>) -> Self {
+        let is_enabled = feature_levels.any(|level| level >= CONCURRENCY_FEATURE_LEVEL);
         Self {
             limit: wanted.filter(|_| is_enabled).unwrap_or(1).max(1),
         }
@@ -30,6 +36,20 @@ impl Concurrency {
 
     pub(crate) fn is_sequential(self) -> bool {
         self.limit == 1
+    }
+
+    /// Returns the first of the `earlier` repartitions that `movement` must wait for. A blocked one does not
+    /// hold the queue.
+    pub fn first_awaited<'a>(
+        self,
+        movement: Option<&Movement>,
+        earlier: impl Iterator<Item = &'a RepartitionSummary>,
+        ranges: &[ReportedRange],
+    ) -> Option<&'a RepartitionSummary> {
+        let queued: Vec<_> = earlier.filter(|other| !other.blocked).collect();
+        self.awaited(movement, &queued, ranges)
+            .into_iter()
+            .min_by_key(|other| other.turn())
     }
 
     /// Returns those of the `earlier` repartitions that `movement` must wait for. One that does not fit the
@@ -57,6 +77,11 @@ impl Concurrency {
 }
 
 impl RepartitionSummary {
+    /// Returns the place in the queue: started repartitions come first, and then the oldest.
+    pub(super) fn turn(&self) -> (bool, Option<Timestamp>, &str) {
+        (!self.started, Some(self.created), &self.name)
+    }
+
     /// Also true if its databases are not known yet.
     pub(crate) fn may_share_database(&self, movement: &Movement, ranges: &[ReportedRange]) -> bool {
         match &self.pending {

@@ -17,7 +17,7 @@ use tim_catalogue::command_line;
 use tim_catalogue::repartition::{AWAITING_STANDBYS, ONE_AT_A_TIME, OPERATION_UNSUPPORTED};
 use tim_core::repartition::{ASSUMED_COPY_RATE, LATER_PHASES_PER_COPY};
 use tim_plan::move_warnings;
-use tim_plan::repartition::{Kind, Movement, Start};
+use tim_plan::repartition::{Concurrency, Kind, Movement, Start};
 use tokio::time::Instant;
 
 /// Without `--timeout`, how long running nodes may take to report the partition map.
@@ -189,15 +189,17 @@ pub(super) fn check_options(request: &Request, options: &StartOptions) -> Outcom
 
 /// Returns a repartition that a new one would wait for.
 fn ahead<'a>(observed: &'a Observation, movement: &Movement) -> Option<&'a RepartitionObservation> {
-    let limit = observed.concurrent_moves.unwrap_or(1) as usize;
-    let all = observed.repartitions.iter();
-    if limit <= 1 {
-        return observed.repartitions.first();
-    }
-    let sharing = all
-        .clone()
-        .find(|other| other.databases.iter().any(|name| movement.uses(name)));
-    sharing.or_else(|| all.filter(|other| other.phase != "Switched").nth(limit - 1))
+    let replies = observed.nodes.iter().filter_map(|node| node.reply.as_ref());
+    let concurrency = Concurrency::new(
+        observed.concurrent_moves,
+        replies.map(|reply| reply.protocol_version_min),
+    );
+    let earlier = observed.repartitions.iter().map(|other| &other.summary);
+    let first = concurrency.first_awaited(Some(movement), earlier, &observed.ranges())?;
+    observed
+        .repartitions
+        .iter()
+        .find(|other| other.name == first.name)
 }
 
 fn summary(request: &Request) -> String {

@@ -259,6 +259,48 @@ fn confirmation_shows_the_estimate_and_the_effect_of_each_option() {
 }
 
 #[test]
+fn preview_queues_a_move_as_the_planner_will() {
+    // The move is from d0 to d2.
+    for (level, databases, blocked, is_queued) in [
+        (5, ["d3", "d4"], false, true),
+        (6, ["d3", "d4"], false, false),
+        (6, ["d3", "d2"], false, true),
+        (5, ["d3", "d2"], true, false),
+    ] {
+        let mut observed = healthy();
+        observed.concurrent_moves = Some(2);
+        for node in &mut observed.nodes {
+            node.reply.as_mut().unwrap().protocol_version_min = level;
+        }
+        observed.repartitions.push(crate::status::RepartitionObservation {
+            name: "first".into(),
+            phase: "Copying".into(),
+            summary: tim_plan::observed::RepartitionSummary {
+                name: "first".into(),
+                started: !blocked,
+                blocked,
+                targets: databases.map(String::from).into(),
+                ..Default::default()
+            },
+            ..Default::default()
+        });
+        let request = Request::move_to(&observed, 0, Destination::New("d2".into())).unwrap();
+        let lines = start::details(
+            &observed,
+            &request,
+            &StartOptions::default(),
+            &Estimate::default(),
+        );
+        let queued = "  Queued    behind first (Copying)".to_owned();
+        assert_eq!(
+            lines.contains(&queued),
+            is_queued,
+            "level {level}, {databases:?}: {lines:#?}"
+        );
+    }
+}
+
+#[test]
 fn plan_warns_of_hidden_standbys_from_the_estimate_or_else_the_status() {
     let warns = |estimated: Option<bool>, hidden: &str| {
         let mut observed = healthy();
