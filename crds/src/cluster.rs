@@ -7,6 +7,7 @@ mod calls;
 mod data_center;
 mod databases;
 mod federation;
+mod managed;
 mod metadata;
 mod network;
 mod pod;
@@ -28,6 +29,9 @@ pub use databases::{
     Config, ConfigSecret, Database, Partitioning, PartitioningMode, Range, RepartitionDefaults, SecretKey,
 };
 pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus, Partner};
+pub use managed::{
+    DatabaseState, DatabaseTemplate, DsnSecret, ManagedDatabaseStatus, ManagedDatabases, ObjectKind,
+};
 pub use metadata::{CommonMetadata, PullSecret, StorageKeySecret};
 pub use network::{
     ADMIN_PORT, BORDER_PORT, CLIENT_PORT, CertificateSecret, DIRECTORY_PORT, IpBlock, IpFamilyPolicy,
@@ -92,7 +96,7 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0").message(Message::Expression(
         "'TIM-C104 storage.size cannot shrink (from ' + oldSelf.spec.storage.size + ' to ' + self.spec.storage.size + '): volumes only grow. try: size: ' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)".into()
     )).field_path(".spec.storage.size"),
-    validation = Rule::new("has(self.spec.databases) && size(self.spec.databases) > 0 || !has(self.spec.storage.storageClassName) || has(oldSelf.spec.storage.storageClassName) && self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName || has(oldSelf.status) && has(oldSelf.status.storageSize) && oldSelf.status.storageSize == '0'").message(
+    validation = Rule::new("has(self.spec.managedDatabases) || has(self.spec.databases) && size(self.spec.databases) > 0 || !has(self.spec.storage.storageClassName) || has(oldSelf.spec.storage.storageClassName) && self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName || has(oldSelf.status) && has(oldSelf.status.storageSize) && oldSelf.status.storageSize == '0'").message(
         "TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced"
     ).field_path(".spec.storage.storageClassName"),
     validation = Rule::new("!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))").message(
@@ -107,8 +111,8 @@ pub const REPLICAS_MAX: i32 = 1000;
 )]
 #[x_kube(
     validation = Rule::new("self.replicas >= 0").message(Message::Expression("'TIM-C102 replicas must be 0 or more (is %d)'.format([self.replicas])".into())),
-    validation = Rule::new("has(self.databases) && size(self.databases) > 0 || self.replicas <= 1").message(Message::Expression(
-        "\"TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is %d). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN\".format([self.replicas])".into()
+    validation = Rule::new("has(self.managedDatabases) || has(self.databases) && size(self.databases) > 0 || self.replicas <= 1").message(Message::Expression(
+        "\"TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is %d). try: managedDatabases: {count: 1}, or give databases a PostgreSQL or MySQL DSN\".format([self.replicas])".into()
     )),
     validation = Rule::new("has(self.clusterId) == has(oldSelf.clusterId) && (!has(self.clusterId) || self.clusterId == oldSelf.clusterId)").message(
         "TIM-C104 clusterId cannot be changed, added or removed: databases and certificates are bound to it. try: a new TimCluster"
@@ -116,14 +120,26 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))").message(
         "TIM-C108 partitioning.layout: every range must name one of spec.databases"
     ),
-    validation = Rule::new("!has(self.databases) || self.databases.all(d, !has(d.weight) && !has(d.capacity) && !(has(d.spare) && d.spare)) || has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'").message(
+    validation = Rule::new("has(self.managedDatabases) || !has(self.databases) || self.databases.all(d, !has(d.weight) && !has(d.capacity) && !(has(d.spare) && d.spare)) || has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'").message(
         "TIM-C102 databases: weight, capacity and spare have no effect without partitioning.mode: Balanced"
     ),
-    validation = Rule::new("!(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced') || has(self.databases) && self.databases.exists(d, (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))").message(
+    validation = Rule::new("(has(self.managedDatabases) ? self.managedDatabases.count > 0 : !(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced')) || has(self.databases) && self.databases.exists(d, (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))").message(
         "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare"
     ),
-    validation = Rule::new("!has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))").message(
+    validation = Rule::new("has(self.managedDatabases) && has(self.managedDatabases.capacity) || !has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))").message(
         "TIM-C102 databases: a spare never comes into use unless another database has a capacity"
+    ),
+    validation = Rule::new("!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode) || self.partitioning.mode == 'Balanced') && (!has(self.partitioning.layout) || size(self.partitioning.layout) == 0)").message(
+        "TIM-C102 managedDatabases implies Balanced mode. try: remove partitioning.mode and partitioning.layout"
+    ),
+    validation = Rule::new("!has(self.managedDatabases) || (has(self.managedDatabases.maxCount) ? self.managedDatabases.maxCount : self.managedDatabases.count) + (has(self.databases) ? size(self.databases) : 0) <= 64").message(
+        "TIM-C102 managedDatabases: a cluster has at most 64 databases, including those in databases"
+    ),
+    validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.defaults) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode != 'Manual'").message(
+        "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced"
+    ),
+    validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.balance) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'").message(
+        "TIM-C102 partitioning.balance has no effect without mode: Balanced"
     ),
     validation = Rule::new("has(self.dataCenter) || has(self.federation) || self.listeners.all(l, l.name != 'border')").message(
         "TIM-C102 listeners: border has no effect without dataCenter or federation"
@@ -251,12 +267,16 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub pod: Pod,
 
-    /// Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file
-    /// on its volume.
+    /// Databases that store the partitions. Without these or `managedDatabases`, the cluster is limited to
+    /// one node, with a SQLite file on its volume.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub databases: Vec<Database>,
+
+    /// Databases that the operator creates and retires, in addition to `databases`. Implies Balanced mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed_databases: Option<Box<ManagedDatabases>>,
 
     /// Assignment of slots to databases.
     #[serde(default, skip_serializing_if = "Partitioning::is_empty")]

@@ -22,7 +22,15 @@ pub const LABEL_REVISION: &str = "timcluster.io/revision";
 pub const LABEL_LAYOUT_STEP: &str = "timcluster.io/layout-step";
 /// Label on scheduled TimBackups: the UID of their TimCluster. Retention deletes no backup without it.
 pub const LABEL_SCHEDULED_BY: &str = "timcluster.io/scheduled-by";
+/// Label on the objects of managed databases: the cluster's ID, by which a recreated TimCluster adopts them.
+pub const LABEL_CLUSTER_ID: &str = "timcluster.io/cluster-id";
+/// Label on the objects of a managed database: its name in the partition map.
+pub const LABEL_DATABASE: &str = "timcluster.io/database";
+/// Label on a managed database that holds no data of the cluster; always `true`.
+pub const LABEL_RETIRED: &str = "timcluster.io/retired";
 
+/// On a managed database: when the operator last changed it.
+pub const ANNOTATION_UPDATED: &str = "timcluster.io/updated";
 /// On owned objects: hash of the desired object, so that an unchanged one is not written again.
 pub const ANNOTATION_DESIRED: &str = "timcluster.io/desired-hash";
 /// On the StatefulSet: the default image the cluster was created with, used while `spec.image` is absent.

@@ -16,6 +16,29 @@ pub(crate) fn open_object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
+/// Returns the schema of a Kubernetes object of any kind.
+pub(crate) fn object_template(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "x-kubernetes-preserve-unknown-fields": true,
+        "required": ["apiVersion", "kind"],
+        "properties": {
+            "apiVersion": {
+                "description": "API group and version, such as postgresql.cnpg.io/v1.",
+                "type": "string",
+                "maxLength": 320,
+                "pattern": "^[-.a-z0-9]+/[a-z0-9]+$",
+            },
+            "kind": {
+                "description": "Kind. Changing it moves the data to new databases, and retires the old ones.",
+                "type": "string",
+                "maxLength": 63,
+                "pattern": "^[A-Z][A-Za-z0-9]*$",
+            },
+        },
+    })
+}
+
 /// The form of a label or annotation key, for a CEL `matches`.
 const KEY: &str = "^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
 

@@ -5,10 +5,10 @@
   message: TIM-C102 replicas must be 0 or more (is -1)
   spec: {replicas: -1}
 - name: SQLite with two replicas
-  message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 2). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
+  message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 2). try: managedDatabases: {count: 1}, or give databases a PostgreSQL or MySQL DSN"
   spec: {replicas: 2}
 - name: an empty list of databases is none
-  message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 3). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
+  message: "TIM-C107 databases: SQLite is local to one node, so replicas must be 1 (is 3). try: managedDatabases: {count: 1}, or give databases a PostgreSQL or MySQL DSN"
   spec: {replicas: 3, databases: []}
 - name: restore added to an existing cluster
   message: "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases"
@@ -341,3 +341,21 @@
   local: 'spec.partitioning.balance.maintenanceWindows[0].start must match ^([01][0-9]|2[0-3]):[0-5][0-9]$ (is "25:00")'
   server: "spec.partitioning.balance.maintenanceWindows[0].start in body should match"
   spec: {partitioning: {mode: Balanced, balance: {maintenanceWindows: [{start: "25:00", durationMinutes: 60}]}}, databases: [{name: d0, dsnSecretRef: {name: s}}]}
+- name: managed databases that cannot grow to their count
+  message: "TIM-C102 managedDatabases.maxCount must be at least count"
+  spec: {managedDatabases: {count: 3, maxCount: 2, capacity: 1Gi}}
+- name: growth without a capacity
+  message: "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added"
+  spec: {managedDatabases: {count: 1, maxCount: 2}}
+- name: DSN Secret without a template
+  message: "TIM-C102 managedDatabases.dsnSecret has no effect without template"
+  spec: {managedDatabases: {count: 1, dsnSecret: {suffix: -app}}}
+- name: managed databases in Manual mode
+  message: "TIM-C102 managedDatabases implies Balanced mode. try: remove partitioning.mode and partitioning.layout"
+  spec: {managedDatabases: {count: 1}, partitioning: {mode: Manual}}
+- name: no managed database and no other
+  message: "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare"
+  spec: {managedDatabases: {count: 0}}
+- name: too many databases in all
+  message: "TIM-C102 managedDatabases: a cluster has at most 64 databases, including those in databases"
+  spec: {managedDatabases: {count: 64}, databases: [{name: d0, dsnSecretRef: {name: s}}]}

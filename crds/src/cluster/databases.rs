@@ -20,7 +20,7 @@ pub struct SecretKey {
     pub key: String,
 }
 
-fn dsn() -> String {
+pub(super) fn dsn() -> String {
     "dsn".into()
 }
 
@@ -58,12 +58,6 @@ pub struct Database {
 #[x_kube(
     validation = Rule::new("!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0").message(
         "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map"
-    ),
-    validation = Rule::new("!has(self.defaults) || has(self.mode) && self.mode != 'Manual'").message(
-        "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced"
-    ),
-    validation = Rule::new("!has(self.balance) || has(self.mode) && self.mode == 'Balanced'").message(
-        "TIM-C102 partitioning.balance has no effect without mode: Balanced"
     ),
     validation = Rule::new("!has(self.mode) || self.mode != 'Balanced' || !has(self.layout) || size(self.layout) == 0").message(
         "TIM-C102 partitioning.layout has no effect with mode: Balanced. try: remove it, which moves no data"

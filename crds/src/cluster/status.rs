@@ -5,8 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    BackupSummary, BalanceStatus, DataCenterStatus, FederationStatus, RolloutStatus, StorageKeyStatus,
-    WaitStatus,
+    BackupSummary, BalanceStatus, DataCenterStatus, FederationStatus, ManagedDatabaseStatus, RolloutStatus,
+    StorageKeyStatus, WaitStatus,
 };
 use crate::{Condition, Time};
 
@@ -82,6 +82,9 @@ pub struct TimClusterStatus {
     #[schemars(length(max = 1000))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub nodes: Vec<NodeStatus>,
+    /// The managed databases, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub databases: Vec<ManagedDatabaseStatus>,
     /// The partition map, as the nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<Partitions>,

@@ -105,7 +105,9 @@ fn remedy_is_not_duplicated() {
     .unwrap_err();
     let told = found.0[0].report().to_string();
     assert!(
-        told.ends_with("(is 3). try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"),
+        told.ends_with(
+            "(is 3). try: managedDatabases: {count: 1}, or give databases a PostgreSQL or MySQL DSN"
+        ),
         "{told}"
     );
 }
@@ -115,7 +117,7 @@ fn rule_violation_reports_code_and_line() {
     assert_eq!(
         problem(&chat(|text| text.replace("replicas: 1", "replicas: 3"))),
         "TIM-C107 examples/chat.yaml:5: databases: SQLite is local to one node, so replicas must be 1 (is 3). \
-         try: replicas: 1, or give databases a PostgreSQL or MySQL DSN"
+         try: managedDatabases: {count: 1}, or give databases a PostgreSQL or MySQL DSN"
     );
     assert_eq!(
         problem(&chat(|text| text.replace("replicas: 1", "replicas: -1"))),

@@ -153,6 +153,7 @@ fn restarting_settings(
         // These are immutable, or reach running nodes.
         acknowledged_rewind: _,
         cluster_id: _,
+        managed_databases: _,
         partitioning: _,
         tls: _,
         // These concern only the operator and other objects.

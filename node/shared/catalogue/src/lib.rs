@@ -18,6 +18,7 @@ pub mod command_line;
 pub mod configuration;
 pub mod kubernetes;
 pub mod kubernetes_backup;
+pub mod kubernetes_databases;
 pub mod kubernetes_rollout;
 pub mod node;
 pub mod protocol;
@@ -41,6 +42,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         kubernetes::ALL,
         kubernetes_backup::ALL,
         kubernetes_rollout::ALL,
+        kubernetes_databases::ALL,
         command_line::ALL,
         administration::ALL,
     ]

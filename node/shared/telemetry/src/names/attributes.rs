@@ -282,6 +282,10 @@ attributes! {
         description: "`Measuring`, `Balanced`, `Uneven`, `AwaitingApproval`, `Waiting`, `Moving`, `Halted`",
     }
 
+    DATABASE_STATE = "tim.operator.database.state" {
+        description: "`Provisioning`, `Serving`, `Draining`, `Retired`",
+    }
+
     RECONCILE_OUTCOME = "tim.reconcile.outcome" {
         description: "`unchanged`, `changed`, `failed`",
     }

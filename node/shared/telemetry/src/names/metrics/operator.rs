@@ -31,6 +31,12 @@ metrics! {
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME],
     }
 
+    OPERATOR_DATABASE_STATE: Gauge = "tim.operator.database.state" {
+        unit: "{state}",
+        description: "1 for the current state of each managed database, as in `status.databases`",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, DATABASE_NAME, DATABASE_STATE],
+    }
+
     OPERATOR_BALANCE_STATE: Gauge = "tim.operator.balance.state" {
         unit: "{state}",
         description: "1 for the cluster's current `status.balance.state`; only in Balanced mode",

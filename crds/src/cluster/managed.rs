@@ -1,0 +1,130 @@
+//! Databases that the operator creates and retires.
+
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{RetainPolicy, SecretKey};
+use crate::Time;
+
+/// Databases that the operator creates and retires.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("!has(self.maxCount) || self.maxCount >= self.count").message(
+        "TIM-C102 managedDatabases.maxCount must be at least count"
+    ),
+    validation = Rule::new("!has(self.maxCount) || has(self.capacity)").message(
+        "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added"
+    ),
+    validation = Rule::new("!has(self.dsnSecret) || has(self.template)").message(
+        "TIM-C102 managedDatabases.dsnSecret has no effect without template"
+    )
+)]
+pub struct ManagedDatabases {
+    /// Number of databases. Lowering it empties and retires the newest ones.
+    #[schemars(range(min = 0, max = 64))]
+    pub count: u32,
+    /// Adds databases up to this number as the others near their `capacity`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 64))]
+    pub max_count: Option<u32>,
+    /// The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is
+    /// twice as large, plus 256Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 16),
+        regex(pattern = r"^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$")
+    )]
+    pub capacity: Option<String>,
+    /// With Delete, a retired database is deleted after 24 hours, and after a backup if `spec.backup` is set.
+    #[serde(default = "retain")]
+    pub when_retired: RetainPolicy,
+    /// The Secret in which the template's controller publishes each DSN.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dsn_secret: Option<DsnSecret>,
+    /// The object to create for each database, such as a CloudNativePG Cluster. The chart value
+    /// `managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for
+    /// evaluation only. `tim up` always uses SQLite files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "crate::schema::object_template")]
+    pub template: Option<DatabaseTemplate>,
+}
+
+fn retain() -> RetainPolicy {
+    RetainPolicy::Retain
+}
+
+/// The Secret with a managed database's DSN.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct DsnSecret {
+    /// The Secret's name is the object's name with this suffix.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = 63), regex(pattern = r"^([-.a-z0-9]*[a-z0-9])?$"))]
+    pub suffix: String,
+    /// Key in the Secret.
+    #[serde(default = "super::databases::dsn")]
+    #[schemars(length(min = 1, max = 253))]
+    pub key: String,
+}
+
+/// A Kubernetes object without its name.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct DatabaseTemplate {
+    /// Its `apiVersion` and `kind`.
+    #[serde(flatten)]
+    pub kind: ObjectKind,
+    /// Its other fields.
+    #[serde(flatten)]
+    pub fields: serde_json::Map<String, serde_json::Value>,
+}
+
+/// The type of a Kubernetes object.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[serde(rename_all = "camelCase")]
+pub struct ObjectKind {
+    /// API group and version.
+    pub api_version: String,
+    /// Kind.
+    pub kind: String,
+}
+
+/// A managed database.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ManagedDatabaseStatus {
+    /// Its name in the partition map, `db-N`. Its object is named `CLUSTER-db-N`.
+    pub name: String,
+    /// The stage of its life.
+    pub state: DatabaseState,
+    /// When it entered that state.
+    pub since: Time,
+    /// What it waits for, or what to know about it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+    /// The type of its object. Unset without a template.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<ObjectKind>,
+    /// Whether its object has ever existed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub created: bool,
+    /// Secret that contains its DSN.
+    pub dsn_secret_ref: SecretKey,
+    /// 1 if it should hold data, and 0 if not. Unset while the nodes need not open it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u32>,
+}
+
+/// The stage of a managed database's life.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DatabaseState {
+    /// Its Secret does not exist yet, or the nodes have not opened it.
+    Provisioning,
+    /// It gets its share of the data.
+    Serving,
+    /// Its data is moving to the others.
+    Draining,
+    /// It holds no data of the cluster.
+    Retired,
+}
