@@ -1,9 +1,7 @@
-//! The TimCluster and node configuration examples in the how-to guides are valid.
+//! The manual shows settings as TimClusters, and these are valid.
 
 use std::{collections::BTreeMap, path::Path};
 
-use anyhow::Context as _;
-use tim_config::NodeConfig;
 use tim_crds::document::{Object, read};
 use tim_plan::objects::desired;
 
@@ -13,11 +11,15 @@ const FRONT: &str =
 
 /// Returns all pages by file name.
 fn pages() -> anyhow::Result<BTreeMap<String, String>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/how-to");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let mut pages = BTreeMap::new();
-    for entry in std::fs::read_dir(folder)? {
-        let path = entry?.path();
-        pages.insert(path.display().to_string(), std::fs::read_to_string(&path)?);
+    for folder in ["how-to", "clients", "reference"] {
+        for entry in std::fs::read_dir(docs.join(folder))? {
+            let path = entry?.path();
+            if path.extension().is_some_and(|extension| extension == "md") {
+                pages.insert(path.display().to_string(), std::fs::read_to_string(&path)?);
+            }
+        }
     }
     Ok(pages)
 }
@@ -53,19 +55,17 @@ fn documented_resources_are_valid() -> anyhow::Result<()> {
             }
         }
     }
-    anyhow::ensure!(clusters > 5, "only {clusters} were found");
+    anyhow::ensure!(clusters > 50, "only {clusters} were found");
     Ok(())
 }
 
 #[test]
-fn documented_node_configurations_parse() -> anyhow::Result<()> {
-    let mut configurations = 0;
-    for (file, page) in pages()? {
-        for block in blocks(&page, "toml") {
-            toml::from_str::<NodeConfig>(&block).with_context(|| format!("{file}\n{block}"))?;
-            configurations += 1;
-        }
+fn guides_show_no_toml() -> anyhow::Result<()> {
+    for (file, page) in pages()?.iter().filter(|(file, _)| file.contains("how-to")) {
+        anyhow::ensure!(
+            blocks(page, "toml").is_empty(),
+            "{file}: write the settings as YAML below `spec:`, because `spec.config.inline` refuses TOML"
+        );
     }
-    anyhow::ensure!(configurations > 5, "only {configurations} were found");
     Ok(())
 }
