@@ -21,6 +21,15 @@ image:
 # -- Node image for TimClusters without spec.image. Defaults to timcluster/tim-node at the operator's version.
 nodeImage: ""
 
+managedDatabases:
+  # -- PostgreSQL image of new managed databases that have no template. It must behave like the default,
+  # docker.io/library/postgres:17-alpine, and run as user 70.
+  image: ""
+  # -- Resources that `spec.managedDatabases.template` may create, such as
+  # `[{group: postgresql.cnpg.io, resource: clusters}]`. Anyone who can edit a TimCluster can then create them.
+  # Add `delete: true` to an entry for `whenRetired: Delete`.
+  resources: []
+
 # -- Number of operator replicas. One is elected leader and the others are standbys.
 replicas: 2
 

@@ -1,6 +1,7 @@
 //! Executes a plan. Each action is one idempotent request.
 
 mod backups;
+mod databases;
 mod metadata;
 mod nodes;
 mod objects;
@@ -83,6 +84,7 @@ pub(crate) async fn action(
         }
         Action::Undrain { node, uid } => nodes::request(context, seen, node, Some(uid), Call::Undrain).await,
         Action::DeleteNode { node, uid, reason } => nodes::delete(context, seen, node, uid, *reason).await,
+        Action::Database(action) => databases::action(context, seen, action).await,
         Action::Backup(action) => backups::action(context, cluster, action).await,
         Action::CreateRepartition(step) => repartitions::create(context, cluster, step).await,
         Action::CancelRepartition { name } => repartitions::cancel(context, cluster, name).await,

@@ -21,6 +21,10 @@ pub(crate) struct Context {
     pub(crate) events: Events,
     /// Image for clusters that set none.
     pub(crate) default_image: String,
+    /// Image of new evaluation databases.
+    pub(crate) database_image: String,
+    /// The resources that a database template may have, as `PLURAL.GROUP`.
+    pub(crate) database_resources: Vec<String>,
     /// The version of each object right after it was applied, by UID. Differences at that version are not
     /// drift.
     pub(crate) applied_versions: Mutex<HashMap<String, String>>,
@@ -50,6 +54,8 @@ impl Context {
             links: NodeLinks::default(),
             events: Events::new(client.clone(), &settings.identity),
             default_image: settings.default_image.clone(),
+            database_image: settings.database_image.clone(),
+            database_resources: settings.database_resources.clone(),
             applied_versions: Mutex::default(),
             failures,
             retries,

@@ -283,6 +283,9 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
     let name = secret.name_any();
     // References may be anywhere in the pod overlay. A false match costs one read.
     serde_json::to_string(&cluster.spec).is_ok_and(|spec| spec.contains(&format!(":\"{name}\"")))
+        || cluster.spec.managed_databases.is_some()
+            && (name.starts_with(&tim_plan::managed::object_name(cluster, "db-"))
+                || name == tim_plan::managed::objects::ledger_name(cluster))
         || tim_plan::names::last_working_secret(&cluster.name_any()) == name
         || tim_plan::names::databases_secret(&cluster.name_any()) == name
         || tim_plan::names::federation_settings_secret(&cluster.name_any()) == name

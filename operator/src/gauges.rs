@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tim_crds::cluster::{BalanceStatus, DatabaseShare};
+use tim_crds::cluster::{BalanceStatus, DatabaseShare, ManagedDatabaseStatus};
 use tim_crds::{Condition, TimCluster};
 use tim_plan::backup::schedule;
 use tim_telemetry::names::{self, Metric};
@@ -65,6 +65,20 @@ pub(crate) fn register(clusters: &Store<TimCluster>, fallback: Arc<FallbackNodes
     });
     export(&names::OPERATOR_DATABASE_SPLIT_TIME, clusters, |cluster| {
         database_samples(cluster, |database| Some(database.split_seconds))
+    });
+    export(&names::OPERATOR_DATABASE_STATE, clusters, |cluster| {
+        let databases = cluster.status.iter().flat_map(|status| &status.databases);
+        let sample = |database: &ManagedDatabaseStatus| {
+            let name = attribute(&names::DATABASE_NAME, database.name.clone());
+            (
+                1,
+                vec![
+                    name,
+                    attribute(&names::DATABASE_STATE, format!("{:?}", database.state)),
+                ],
+            )
+        };
+        databases.map(sample).collect()
     });
     export(&names::OPERATOR_BALANCE_STATE, clusters, |cluster| {
         let state = balance(cluster).map(|balance| format!("{:?}", balance.state));
@@ -236,6 +250,26 @@ mod tests {
         };
         assert_eq!(of_databases("until_full"), [Some(2 * 86_400), None], "{text}");
         assert_eq!(of_databases("split_time"), [Some(90); 2], "{text}");
+
+        // The alert TimDatabaseRetired uses these names.
+        let mut shrunk = cluster(0, "New");
+        let retired = serde_json::json!([
+            {"name": "db-2", "state": "Retired", "since": "2027-01-01T00:00:00Z", "dsnSecretRef": {"name": "s"}}
+        ]);
+        shrunk.status.as_mut().unwrap().databases = serde_json::from_value(retired).unwrap();
+        writer.apply_watcher_event(&Event::Apply(shrunk));
+        let text = telemetry.prometheus_text();
+        let state = text
+            .lines()
+            .find(|line| line.starts_with("tim_operator_database_state{"));
+        let labels = [
+            "tim_database_name=\"db-2\"",
+            "tim_operator_database_state=\"Retired\"",
+        ];
+        assert!(
+            labels.iter().all(|label| state.unwrap().contains(label)),
+            "{text}"
+        );
 
         let of_balancer = || -> Vec<String> {
             let text = telemetry.prometheus_text();

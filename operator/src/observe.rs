@@ -1,6 +1,7 @@
 //! Observes a TimCluster: its Kubernetes objects, from the cache or the API server, and the nodes themselves.
 
 mod cache;
+mod databases;
 mod origins;
 mod packed;
 mod pods;
@@ -9,6 +10,7 @@ mod references;
 mod snapshot;
 
 pub(crate) use cache::Cache;
+pub(crate) use databases::ManagedDatabases;
 pub(crate) use pods::address;
 pub(crate) use present::{live_object, version};
 pub(crate) use references::repartitions;
@@ -52,6 +54,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
     let (snapshot, cached) = read(context, cluster).await?;
     let set = snapshot.stateful_set.as_ref();
     let cluster = &*tim_plan::adoption::with_finished_restore(cluster, set.map(|set| &set.metadata));
+    let cluster = &*snapshot.managed.inventory.merge(cluster);
     let on_workload = set.and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE));
     let default_image = intent::pinned_image(cluster, on_workload.map(String::as_str))
         .unwrap_or(&context.default_image)
@@ -78,6 +81,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
         shared_disk: false,
         config_problem: desired.problem().cloned(),
         databases,
+        managed: snapshot.managed.inventory.clone(),
         listener_certificates: snapshot.listener_certificates.clone(),
         config_secrets: intent::config_hashes(&snapshot.config_secrets),
         desired: desired.hashes(),

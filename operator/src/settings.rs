@@ -50,6 +50,18 @@ pub(crate) struct Settings {
     #[arg(long, env = "TIM_OPERATOR_NODE_IMAGE", default_value = concat!("timcluster/tim-node:", env!("CARGO_PKG_VERSION")))]
     pub(crate) default_image: String,
 
+    /// PostgreSQL image for managed databases that have no template
+    #[arg(long, env = "TIM_OPERATOR_DATABASE_IMAGE", default_value = tim_plan::managed::objects::DEFAULT_IMAGE)]
+    pub(crate) database_image: String,
+
+    /// Resources that a database template may have, as PLURAL.GROUP; defaults to none
+    #[arg(
+        long = "database-resource",
+        env = "TIM_OPERATOR_DATABASE_RESOURCES",
+        value_delimiter = ','
+    )]
+    pub(crate) database_resources: Vec<String>,
+
     /// Maximum number of clusters reconciled concurrently
     #[arg(long, env = "TIM_OPERATOR_CONCURRENCY", default_value_t = 16)]
     pub(crate) concurrency: u16,

@@ -67,6 +67,13 @@ spec:
         {{- with .Values.nodeImage }}
         - {name: TIM_OPERATOR_NODE_IMAGE, value: {{ . | quote }}}
         {{- end }}
+        {{- with (.Values.managedDatabases | default dict).image }}
+        - {name: TIM_OPERATOR_DATABASE_IMAGE, value: {{ . | quote }}}
+        {{- end }}
+        {{- with (.Values.managedDatabases | default dict).resources }}
+        - name: TIM_OPERATOR_DATABASE_RESOURCES
+          value: "{{ range $index, $entry := . }}{{ if $index }},{{ end }}{{ $entry.resource }}.{{ $entry.group }}{{ end }}"
+        {{- end }}
         {{- with .Values.telemetry.otlpEndpoint }}
         - {name: TIM_OPERATOR_OTLP_ENDPOINT, value: {{ . | quote }}}
         {{- end }}

@@ -1,5 +1,10 @@
 {{- if .Values.rbac.create }}
 {{- $rules := .Files.Get "files/rules.yaml" | fromYaml }}
+{{- $clusters := $rules.clusters }}
+{{- range (.Values.managedDatabases | default dict).resources }}
+{{- $verbs := concat (list "get" "list" "create" "patch") (ternary (list "delete") list (.delete | default false)) }}
+{{- $clusters = append $clusters (dict "apiGroups" (list .group) "resources" (list .resource) "verbs" $verbs) }}
+{{- end }}
 {{- $name := include "tim-operator.name" . }}
 {{- $subject := dict "kind" "ServiceAccount" "name" (include "tim-operator.serviceAccount" .) "namespace" .Release.Namespace }}
 {{- if eq .Values.rbac.scope "cluster" }}
@@ -8,7 +13,7 @@ kind: ClusterRole
 metadata:
   name: {{ printf "%s-%s" .Release.Namespace $name }}
   labels: {{- include "tim-operator.labels" . | nindent 4 }}
-rules: {{- toYaml (concat $rules.clusters $rules.zones) | nindent 0 }}
+rules: {{- toYaml (concat $clusters $rules.zones) | nindent 0 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -26,7 +31,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ . }}
   labels: {{- include "tim-operator.labels" $ | nindent 4 }}
-rules: {{- toYaml $rules.clusters | nindent 0 }}
+rules: {{- toYaml $clusters | nindent 0 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

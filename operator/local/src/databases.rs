@@ -155,7 +155,7 @@ fn resolve(
         .map(|database| {
             let reference = &database.dsn_secret_ref;
             let Some(secret) = store.get::<Secret>(&reference.name)? else {
-                return in_file(directory, &database.name);
+                return declared_file(directory, cluster, &database.name);
             };
             let dsn = secret
                 .data
@@ -174,6 +174,19 @@ fn resolve(
             ))
         })
         .collect()
+}
+
+/// A managed database whose file is missing gets no DSN, because a node would create an empty file.
+fn declared_file(
+    directory: &ClusterDirectory,
+    cluster: &TimCluster,
+    name: &str,
+) -> Result<Resolved, ObjectError> {
+    let (place, dsn) = in_file(directory, name)?;
+    let mut managed = cluster.status.iter().flat_map(|status| &status.databases);
+    let is_missing = matches!(&place.location, Location::File(path) if !path.exists());
+    let is_lost = is_missing && managed.any(|database| database.name == name);
+    Ok((place, dsn.filter(|_| !is_lost)))
 }
 
 fn in_file(directory: &ClusterDirectory, name: &str) -> Result<Resolved, ObjectError> {

@@ -24,6 +24,7 @@ pub mod launch;
 pub mod load;
 pub mod lock;
 pub mod maintenance;
+pub mod managed;
 pub mod node_record;
 pub mod objects;
 pub mod poller;

@@ -8,7 +8,7 @@ use crate::node_record::Ports;
 use crate::objects::{ObjectError, ObjectStore};
 use crate::reservations::Placement;
 use crate::trust::TrustFiles;
-use crate::{databases, port, secret_files};
+use crate::{databases, managed, port, secret_files};
 use kube::ResourceExt as _;
 use std::path::PathBuf;
 use tim_crds::{TimCluster, TimRepartition};
@@ -47,6 +47,8 @@ pub fn configuration(
 ) -> Result<Vec<PathBuf>, MaintenanceError> {
     let name = cluster.name_any();
     let folder = directory.cluster(&name);
+    managed::create_first(&folder, cluster).map_err(ObjectError::from)?;
+    let (cluster, _) = &managed::read(&folder, cluster).map_err(ObjectError::from)?;
     let further = write_secrets(directory, cluster)?;
     let trust = TrustFiles::new(folder.clone(), cluster.cluster_id());
     let mut launcher = Launcher::new(folder.clone(), trust, PathBuf::new(), None);

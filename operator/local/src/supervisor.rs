@@ -309,7 +309,8 @@ impl Supervisor {
         }
         let asked: Vec<PollTarget> = self.asked();
         if let Some(poller) = &mut self.poller {
-            poller.set_balance(tim_plan::control_api::balance_request(&self.cluster));
+            let cluster = tim_plan::managed::effective(&self.cluster);
+            poller.set_balance(tim_plan::control_api::balance_request(&cluster));
             poller.watch(&asked);
         }
         any

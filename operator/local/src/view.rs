@@ -72,6 +72,7 @@ pub async fn observe(
         name: name.into(),
     })?;
     let folder = directory.cluster(name);
+    let cluster = tim_plan::managed::effective(&cluster).into_owned();
     let places = databases::places(&store, &folder, &cluster)?;
     let mut repartitions: Vec<TimRepartition> = store.list()?;
     repartitions.retain(|repartition| repartition.spec.cluster_ref.name == name);

@@ -112,6 +112,8 @@ pub enum Action {
     DeleteRepartition { name: String },
     /// Create or expire a scheduled TimBackup.
     Backup(crate::backup::schedule::Action),
+    /// Change a managed database, or their ledger.
+    Database(crate::managed::Action),
     /// Delete the workload and with it all nodes.
     DeleteWorkload {
         /// UID of the observed workload.

@@ -12,6 +12,7 @@ mod disruption;
 mod facts;
 mod federation;
 mod layout;
+mod managed;
 mod problems;
 mod replacement;
 mod returns;
@@ -75,6 +76,8 @@ struct Work {
     deferred: Option<Report>,
     /// Progress towards a declared layout.
     layout: layout::Outcome,
+    /// The managed databases.
+    managed: managed::Outcome,
     /// The backup schedule.
     backup: crate::backup::schedule::Plan,
 }
@@ -84,10 +87,13 @@ pub fn plan(observed: &Observed) -> Plan {
     let intent = Intent::of(observed);
     let observed = &*crate::intent::with_current_revisions(observed, &intent);
     let observed = &*facts::without_surplus_lost_nodes(observed, &intent);
-    let mut problems = problems::find(observed, &intent);
+    let mut managed = managed::plan(observed, &intent);
+    let observed = &*managed::without_expected_errors(observed);
+    let mut problems = managed.take_problems(problems::find(observed, &intent));
     let blocked = problems.iter().any(|problem| problem.blocks);
     let mut work = Work {
-        layout: layout::plan(observed, &intent, blocked),
+        layout: managed.layout(observed, &intent, blocked),
+        managed,
         rollout: rollout::assess(observed, &intent),
         backup: backup::schedule(observed, &intent),
         ..Work::default()
@@ -105,6 +111,8 @@ pub fn plan(observed: &Observed) -> Plan {
         deletion::plan(observed)
     } else if intent.paused || crate::adoption::other_cluster_id(observed).is_some() {
         Vec::new()
+    } else if work.managed.is_founding {
+        work.managed.actions.drain(..).map(Action::Database).collect()
     } else {
         wanted(observed, &intent, &problems, &mut work)
     };
@@ -144,7 +152,7 @@ pub fn plan(observed: &Observed) -> Plan {
     status
         .conditions
         .extend(revocation::condition(observed, unrevoked.as_ref()));
-    let busy = !actions.is_empty() || status::is_busy(&status);
+    let busy = !actions.is_empty() || !work.managed.waits.is_empty() || status::is_busy(&status);
     // An untested canary and a rewind do not degrade the cluster.
     let rewind = data_intact::problem(&status.conditions);
     let reports = problems.into_iter().map(|problem| problem.report);
@@ -190,6 +198,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
         workload::scale_in(observed, intent, work, &mut actions);
     }
     actions.append(&mut work.layout.actions);
+    actions.extend(work.managed.actions.drain(..).map(Action::Database));
     actions.extend(work.backup.actions.drain(..).map(Action::Backup));
     actions
 }

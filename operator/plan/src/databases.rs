@@ -77,6 +77,11 @@ impl Usage<'_> {
         holders.chain(moving.map(String::as_str)).collect()
     }
 
+    /// Returns whether the nodes' current map and the repartitions prove that a database is unused.
+    pub(crate) fn is_unused(&self, name: &str) -> bool {
+        self.is_map_current() && self.of(name).is_none()
+    }
+
     /// Returns the event that ends the use of a database, and the remedy.
     fn of(&self, name: &str) -> Option<(String, String)> {
         let cluster = self.cluster.metadata.name.as_deref().unwrap_or_default();

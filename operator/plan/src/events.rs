@@ -2,13 +2,15 @@
 
 use tim_crds::{
     Condition, TimClusterStatus,
-    cluster::{BalancePlan, BalanceState, ClusterPhase},
+    cluster::{BalancePlan, BalanceState, ClusterPhase, DatabaseState},
 };
 
 use crate::condition::is_true;
 
 /// The action of the Events of a balanced plan.
 pub const BALANCE_ACTION: &str = "Balance";
+/// The action of the Events of a managed database.
+const DATABASE_ACTION: &str = "ManageDatabase";
 
 /// Conditions of a cluster whose every change is announced. The others are announced for a problem and its
 /// end.
@@ -61,6 +63,7 @@ pub fn of_conditions(before: &[Condition], after: &[Condition]) -> Vec<Event> {
 /// Returns the Events of a cluster: problems and their end, outages, updates, cutovers and balanced plans.
 pub fn of_cluster(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event> {
     let mut events = milestones(before, after);
+    events.extend(of_databases(before, after));
     events.extend(of_plans(before, after));
     for (old, new) in changes(&before.conditions, &after.conditions) {
         let type_ = new.type_.as_str();
@@ -102,6 +105,39 @@ fn milestones(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event>
             new.ranges, new.epoch
         );
         events.push(Event::normal("PartitionMapChanged", "CutOver", note));
+    }
+    events
+}
+
+/// Returns an Event for each managed database that has changed its state or has left the list.
+fn of_databases(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Event> {
+    let state_in = |status: &TimClusterStatus, name: &str| {
+        let database = status.databases.iter().find(|database| database.name == name)?;
+        Some(database.state)
+    };
+    let mut events = Vec::new();
+    for database in &after.databases {
+        let name = &database.name;
+        if state_in(before, name) == Some(database.state) {
+            continue;
+        }
+        let note = match database.state {
+            DatabaseState::Provisioning => format!("provisioning database {name}"),
+            DatabaseState::Serving => format!("the nodes have opened database {name}"),
+            DatabaseState::Draining => format!("moving the data of {name} to the other databases"),
+            DatabaseState::Retired => format!("database {name} is retired: {}", database.message),
+        };
+        events.push(Event::normal(
+            &format!("Database{:?}", database.state),
+            DATABASE_ACTION,
+            note,
+        ));
+    }
+    for database in &before.databases {
+        if state_in(after, &database.name).is_none() {
+            let note = format!("database {} is deleted or no longer managed", database.name);
+            events.push(Event::normal("DatabaseRemoved", DATABASE_ACTION, note));
+        }
     }
     events
 }

@@ -24,7 +24,7 @@ const VOLUMES: [(&str, &str, &str); 8] = [
 ];
 
 /// Fields that never restart a node. Listing too few only lengthens a message.
-const NOT_IN_PODS: [&str; 11] = [
+const NOT_IN_PODS: [&str; 12] = [
     "acknowledgedRewind",
     "replicas",
     "commonMetadata",
@@ -34,6 +34,7 @@ const NOT_IN_PODS: [&str; 11] = [
     "rollout",
     "disruption",
     "databases",
+    "managedDatabases",
     "partitioning",
     "networkPolicy",
 ];

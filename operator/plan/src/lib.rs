@@ -30,6 +30,7 @@ mod fields;
 pub mod intent;
 pub mod last_working;
 pub mod layout;
+pub mod managed;
 pub mod move_warnings;
 pub mod names;
 pub mod node_config;

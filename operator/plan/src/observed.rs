@@ -38,6 +38,8 @@ pub struct Observed {
     pub secrets: Secrets,
     /// The DSN of each database that the spec lists or that is [retained](crate::databases), by name.
     pub databases: BTreeMap<String, Dsn>,
+    /// The managed databases. `cluster` has the effective spec, which includes them.
+    pub managed: crate::managed::Inventory,
     /// The state of each listener's `certificateSecretRef`.
     pub listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
     /// The content hash of each of `config.secretRefs` by `NAME/KEY`, or `None` if it is missing.

@@ -2,6 +2,7 @@
 
 use crate::{
     action::{Action, ObjectId, SecretKind},
+    managed::Action::WriteLedger,
     names,
     observed::Observed,
 };
@@ -40,6 +41,8 @@ pub fn is_same(left: &Action, right: &Action) -> bool {
             left == right
         }
         (Action::Drain { uid: left, .. }, Action::Drain { uid: right, .. }) => left == right,
+        // A ledger has the times of its changes, which differ between attempts.
+        (Action::Database(WriteLedger(_)), Action::Database(WriteLedger(_))) => true,
         _ => left == right,
     }
 }

@@ -12,8 +12,8 @@ mod tests;
 pub use authority::{Authority, Holder, Leaf, inspect};
 pub(crate) use keys::decode_keys;
 pub use keys::{
-    STORAGE_KEYS_MAX, append_storage_keys, count_storage_keys, new_administrator_token, new_federation_key,
-    new_key_ring, new_link_key, new_storage_key,
+    STORAGE_KEYS_MAX, append_storage_keys, count_storage_keys, new_administrator_token,
+    new_database_password, new_federation_key, new_key_ring, new_link_key, new_storage_key,
 };
 
 use jiff::{SignedDuration, Timestamp};

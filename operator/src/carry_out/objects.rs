@@ -5,7 +5,7 @@ use crate::drift::covers;
 use crate::failure::Failure;
 use crate::kinds;
 use crate::observe::{ObservedCluster, live_object, version};
-use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::{Api, DeleteParams, ObjectMeta, Patch, PatchParams, Preconditions};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
 use serde_json::Value;
@@ -68,13 +68,26 @@ pub(super) fn remember(context: &Context, applied: &(impl Resource + Serialize),
 
 /// Deletes an owned object that is not desired.
 pub(super) async fn remove(context: &Context, cluster: &TimCluster, id: &ObjectId) -> Result<(), Failure> {
+    remove_if(context, cluster, id, |live| {
+        Ownership::of(live, cluster).is_ours()
+    })
+    .await
+}
+
+/// Reads an object, and deletes it if it is ours.
+pub(super) async fn remove_if(
+    context: &Context,
+    cluster: &TimCluster,
+    id: &ObjectId,
+    is_ours: impl Fn(&ObjectMeta) -> bool,
+) -> Result<(), Failure> {
     let namespace = cluster.namespace().unwrap_or_default();
     let Some(api) = kinds::api(&context.client, &namespace, &id.kind) else {
         return Ok(());
     };
     let live = live_object(context, &namespace, id).await?;
     // A user's object may have taken its place since it was observed.
-    let Some(live) = live.filter(|live| Ownership::of(&live.metadata, cluster).is_ours()) else {
+    let Some(live) = live.filter(|live| is_ours(&live.metadata)) else {
         return Ok(());
     };
     context.api_writes.add(1, &[]);

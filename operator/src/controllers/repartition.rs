@@ -130,7 +130,7 @@ async fn observe(
         },
         refusal: None,
         repartition: repartition.clone(),
-        cluster,
+        cluster: cluster.map(|cluster| tim_plan::managed::effective(&cluster).into_owned()),
     })
 }
 

@@ -74,7 +74,7 @@ pub(crate) async fn mounted(
     Ok(last_working::Sources { current, mounted })
 }
 
-fn data(secret: Secret) -> SecretData {
+pub(super) fn data(secret: Secret) -> SecretData {
     let data = secret.data.into_iter().flatten();
     data.map(|(key, value)| (key, value.0)).collect()
 }
@@ -165,7 +165,11 @@ pub(crate) async fn neighbours(context: &Context, cluster: &TimCluster) -> Resul
     Ok(found)
 }
 
-async fn secret(context: &Context, cluster: &TimCluster, name: &str) -> Result<Option<Secret>, Failure> {
+pub(super) async fn secret(
+    context: &Context,
+    cluster: &TimCluster,
+    name: &str,
+) -> Result<Option<Secret>, Failure> {
     Api::<Secret>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default())
         .get_opt(name)
         .await

@@ -1,6 +1,6 @@
 //! Reads everything that belongs to one cluster from the API server.
 
-use super::{pods, present, references, selector};
+use super::{ManagedDatabases, pods, present, references, selector};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::secrets::ClusterSecrets;
@@ -27,6 +27,7 @@ const EVENTS_MAX: u32 = 100;
 pub(crate) struct Snapshot {
     pub(crate) secrets: ClusterSecrets,
     pub(super) databases: DatabaseSecrets,
+    pub(crate) managed: ManagedDatabases,
     pub(super) mounted: tim_plan::last_working::Sources,
     pub(super) config_secrets: BTreeMap<String, Option<String>>,
     pub(super) listener_certificates: BTreeMap<ListenerName, ListenerCertificate>,
@@ -43,7 +44,8 @@ pub(crate) struct Snapshot {
     /// The latest warning about each pending pod and its unbound claim, and about the StatefulSet if a pod is
     /// missing, by UID.
     pub(super) warnings: BTreeMap<String, Warning>,
-    /// Whether the snapshot depends on Events, which are not watched.
+    /// Whether the snapshot depends on Events or on the objects of a database template, which are not
+    /// watched.
     pub(super) has_waiting_objects: bool,
     /// Whether it depends on another controller's object, which is not watched either.
     pub(super) has_name_conflict: bool,
@@ -52,6 +54,8 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     #[tim_macros::boxed]
     pub(super) async fn read(context: &Context, cluster: &TimCluster) -> Result<Self, Failure> {
+        let managed = ManagedDatabases::read(context, cluster).await?;
+        let cluster = &*managed.inventory.merge(cluster);
         let name = cluster.name_any();
         let namespace = cluster.namespace().unwrap_or_default();
         let client = || context.client.clone();
@@ -85,6 +89,7 @@ impl Snapshot {
             repartitions: references::repartitions(context, cluster).await?,
             backups: references::backups(context, cluster).await?,
             neighbours: references::neighbours(context, cluster).await?,
+            managed,
             stateful_set,
             pods,
             claims,
@@ -97,7 +102,7 @@ impl Snapshot {
             snapshot.secrets.check_move(context, cluster, &previous).await?;
         }
         let waiting = snapshot.waiting();
-        snapshot.has_waiting_objects = !waiting.is_empty();
+        snapshot.has_waiting_objects = !waiting.is_empty() || snapshot.managed.is_polled();
         snapshot.has_name_conflict = snapshot.has_name_conflict(cluster);
         snapshot.drop_managed_fields();
         for uid in waiting {

@@ -98,6 +98,7 @@ impl Supervisor {
                 let call = Call::RemoveVoter { voter: voter.clone() };
                 self.request(via, self.running_address(via)?, call).await
             }
+            Action::Database(action) => Ok(crate::managed::carry_out(&self.directory, action)?),
             Action::CreateRepartition(step) => self.create_repartition(step),
             Action::CancelRepartition { name } => self.cancel_repartition(name),
             Action::FinishRepartition { name } => self.finish_repartition(name),

@@ -24,7 +24,7 @@ const ANSWER_AGE_MAX: Duration = Duration::from_secs(3);
 
 impl Supervisor {
     pub(super) fn observe(&mut self) -> Result<Observed, SupervisorError> {
-        let mut cluster = self.cluster.clone();
+        let (mut cluster, managed) = crate::managed::read(&self.directory, &self.cluster)?;
         // Local nodes run a binary, not an image.
         cluster.spec.image = None;
         let further = databases::write_config_secrets(&self.store, &self.directory, &cluster)?;
@@ -63,6 +63,7 @@ impl Supervisor {
                 ..self.secrets.clone()
             },
             databases: databases::as_observed(&self.places),
+            managed,
             listener_certificates: issued.observed,
             config_secrets: further.hashes,
             desired: BTreeMap::new(),

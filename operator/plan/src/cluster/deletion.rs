@@ -68,6 +68,7 @@ fn disposable_keys(observed: &Observed) -> Vec<SecretKind> {
     let spec = &observed.cluster.spec;
     let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete
         && spec.databases.is_empty()
+        && spec.managed_databases.is_none()
         && observed.databases.keys().all(|name| name == names::ONLY_DATABASE)
         && !super::backup::needs_key(&observed.cluster);
     let mut keys = Vec::new();

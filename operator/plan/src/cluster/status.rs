@@ -99,7 +99,7 @@ pub(super) fn build(
         waits: Vec::new(),
         conditions: conditions::of(&picture, &before.conditions),
         nodes: nodes::of(&picture),
-        databases: Vec::new(),
+        databases: work.managed.status.clone(),
         partitions: partitions(observed, before.partitions),
         layout_plan: work.layout.status.clone(),
         balance: work.layout.balance.clone(),

@@ -65,7 +65,8 @@ pub(super) fn track(observed: &Observed, intent: &Intent, work: &Work) -> (Vec<W
         workload_deletion(observed),
         key_activation(observed),
     ];
-    for wait in work.waits.iter().cloned().chain(others.into_iter().flatten()) {
+    let planned = work.waits.iter().chain(&work.managed.waits).cloned();
+    for wait in planned.chain(others.into_iter().flatten()) {
         let mut recorded = observed.cluster.status.iter().flat_map(|status| &status.waits);
         let deadline = match recorded.find(|recorded| recorded.reason == wait.reason) {
             Some(recorded) => recorded.deadline.0,

@@ -95,6 +95,14 @@ pub fn new_administrator_token() -> Result<Zeroizing<String>, TrustError> {
     Ok(Zeroizing::new(format!("{ADMIN_TOKEN_PREFIX}{}", text.as_str())))
 }
 
+/// Generates a password that needs no escaping in a URL.
+///
+/// # Errors
+/// The system's random number generator failed.
+pub fn new_database_password() -> Result<Zeroizing<String>, TrustError> {
+    Ok(Zeroizing::new(URL_SAFE_NO_PAD.encode(random()?.as_slice())))
+}
+
 fn random_base64() -> Result<Zeroizing<String>, TrustError> {
     Ok(Zeroizing::new(STANDARD.encode(random()?.as_slice())))
 }

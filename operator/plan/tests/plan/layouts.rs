@@ -4,6 +4,7 @@
 
 mod balanced;
 mod histories;
+mod managed;
 
 use jiff::SignedDuration;
 use serde_json::json;

@@ -92,7 +92,7 @@ impl World {
     }
 
     /// Plays the nodes for one phase of a step.
-    fn advance(&mut self, index: usize) {
+    pub(super) fn advance(&mut self, index: usize) {
         let step = &self.observed.layout_steps[index];
         match step.status.as_ref().map(|status| status.phase) {
             Some(Phase::Switched) => drop(self.set_phase(index, Phase::Completed)),

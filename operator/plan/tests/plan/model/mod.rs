@@ -185,6 +185,7 @@ impl Model {
                 .iter()
                 .map(|database| (database.name.clone(), self.dsn()))
                 .collect(),
+            managed: Default::default(),
             listener_certificates: self.listener_certificates.clone(),
             config_secrets: BTreeMap::new(),
             desired: BTreeMap::from([
@@ -391,6 +392,7 @@ impl Model {
             }
             Action::OrphanWorkload { .. } => self.workload = None,
             Action::AcknowledgeRewind { .. }
+            | Action::Database(_)
             | Action::CreateRepartition(_)
             | Action::CancelRepartition { .. }
             | Action::FinishRepartition { .. }

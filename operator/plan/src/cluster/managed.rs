@@ -1,0 +1,350 @@
+//! Plans the managed databases. [`crate::managed`] has the rule that this keeps, and the ledger.
+//!
+//! `lifecycle` computes the next ledger. Objects are changed only for entries on which the stored and the
+//! next ledger agree, so a killed operator and its successor decide alike.
+
+mod deletion;
+mod lifecycle;
+mod updates;
+
+use std::borrow::Cow;
+
+use tim_catalogue::{
+    Report,
+    configuration::SQLITE_ONE_REPLICA,
+    kubernetes::NAME_TAKEN,
+    kubernetes_databases::{DATABASE_MISSING, TEMPLATE_UNUSABLE},
+};
+use tim_crds::{
+    cluster::{BalanceState, BalanceStatus, DatabaseState, ManagedDatabaseStatus, ManagedDatabases},
+    labels,
+};
+
+use super::{
+    balance, facts, layout,
+    problems::{self, Area, Problem},
+    waits::Wait,
+};
+use crate::{
+    databases::{Usage, unopened},
+    intent::Intent,
+    managed::{self, Action, Inventory, Presence, objects},
+    observed::{Dsn, Observed},
+};
+
+type Entry = ManagedDatabaseStatus;
+
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    pub(super) actions: Vec<Action>,
+    /// The value of `status.databases`.
+    pub(super) status: Vec<Entry>,
+    problems: Vec<Problem>,
+    pub(super) waits: Vec<Wait>,
+    /// Whether a new cluster waits for its first databases. Nodes that started now would found it on SQLite.
+    pub(super) is_founding: bool,
+    /// Why the shares are about to change.
+    pending: Option<String>,
+}
+
+/// Queries on the observation of a cluster that has `spec.managedDatabases`.
+struct Facts<'a> {
+    observed: &'a Observed,
+    intent: &'a Intent,
+    spec: &'a ManagedDatabases,
+    inventory: &'a Inventory,
+    usage: Usage<'a>,
+}
+
+pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
+    let Some(spec) = &observed.cluster.spec.managed_databases else {
+        return Outcome::default();
+    };
+    let facts = Facts {
+        observed,
+        intent,
+        spec,
+        inventory: &observed.managed,
+        usage: usage(observed),
+    };
+    let ledger = &facts.inventory.ledger;
+    let mut outcome = Outcome {
+        problems: facts.problems(),
+        is_founding: facts.is_new() && spec.count > 0,
+        ..Outcome::default()
+    };
+    let next = lifecycle::next(&facts);
+    let mut updates = updates::plan(&facts);
+    outcome.waits.extend(updates.wait.take());
+    for database in &ledger.databases {
+        let message = facts.message(database, &updates);
+        if database.state == DatabaseState::Provisioning && outcome.pending.is_none() {
+            outcome.pending = Some(format!("{}: {message}", database.name));
+            // A stopped cluster opens no database.
+            if intent.replicas > 0 || database.weight.is_none() {
+                outcome.waits.push(Wait::long(
+                    format!("database {} is still being provisioned", database.name),
+                    "see status.databases, and the Events and pods of its object",
+                ));
+            }
+        }
+        outcome.status.push(Entry {
+            message,
+            ..database.clone()
+        });
+        let stored = facts.inventory.stored.as_ref();
+        let stored = stored.and_then(|stored| stored.get(&database.name));
+        if stored == Some(database) && next.get(&database.name) == Some(database) {
+            outcome.actions.extend(facts.action(database, &updates));
+        }
+    }
+    if facts.inventory.stored.as_ref() != Some(&next) {
+        let reason = "the list of managed databases is changing";
+        outcome.pending.get_or_insert_with(|| reason.to_owned());
+        outcome.actions.push(Action::WriteLedger(next));
+    }
+    if facts.inventory.problem.is_some() {
+        outcome.actions.clear();
+    }
+    if intent.deleting {
+        outcome.problems.clear();
+    }
+    outcome
+}
+
+fn usage(observed: &Observed) -> Usage<'_> {
+    Usage {
+        cluster: &observed.cluster,
+        nodes: &observed.nodes,
+        repartitions: &observed.repartitions,
+    }
+}
+
+/// Returns the observation without the nodes' errors about databases that nothing relies on. One that is
+/// still starting, or is already retired, does not degrade the cluster.
+pub(super) fn without_expected_errors(observed: &Observed) -> Cow<'_, Observed> {
+    let usage = usage(observed);
+    let is_expected = |name: &str| {
+        let entry = observed.managed.ledger.get(name);
+        entry.is_some_and(|entry| entry.weight != Some(1)) && !usage.needed().contains(&name)
+    };
+    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
+    let mut errors = reports.flat_map(|report| &report.database_causes);
+    if !errors.any(|error| is_expected(&error.database)) {
+        return Cow::Borrowed(observed);
+    }
+    let mut cleaned = observed.clone();
+    for report in cleaned.nodes.iter_mut().filter_map(|node| node.report.as_mut()) {
+        for error in report
+            .database_causes
+            .extract_if(.., |error| is_expected(&error.database))
+        {
+            let is_same =
+                |(code, details): &(String, String)| *code == error.code && *details == error.details;
+            report.causes.retain(|cause| !is_same(cause));
+        }
+    }
+    Cow::Owned(cleaned)
+}
+
+impl Outcome {
+    /// Returns its own problems, followed by the `others`, which they may have caused.
+    pub(super) fn take_problems(&mut self, mut others: Vec<Problem>) -> Vec<Problem> {
+        // The effective spec of a new cluster has no database yet, which would mean SQLite.
+        others.retain(|problem| !self.is_founding || *problem.report.cause() != SQLITE_ONE_REPLICA);
+        self.problems.drain(..).chain(others).collect()
+    }
+
+    /// Plans the layout. The balancer waits while no database has a weight, and does not claim to be done
+    /// while a database is on its way.
+    pub(super) fn layout(&self, observed: &Observed, intent: &Intent, blocked: bool) -> layout::Outcome {
+        let spec = &observed.cluster.spec;
+        let mut databases = spec.databases.iter();
+        let has_target = databases.any(|database| database.weight != Some(0) && !database.spare);
+        if spec.managed_databases.is_some() && !has_target {
+            let reason = self
+                .pending
+                .as_deref()
+                .unwrap_or("waiting for a managed database");
+            return layout::Outcome {
+                status: layout::stored(observed).cloned(),
+                state: layout::State::Converging(reason.to_owned()),
+                balance: Some(BalanceStatus {
+                    state: BalanceState::Waiting,
+                    message: reason.to_owned(),
+                    hold: Some(reason.to_owned()),
+                    ..balance::stored(observed).cloned().unwrap_or_default()
+                }),
+                ..layout::Outcome::default()
+            };
+        }
+        let mut outcome = layout::plan(observed, intent, blocked);
+        if let (Some(balance), Some(reason)) = (&mut outcome.balance, &self.pending)
+            && matches!(balance.state, BalanceState::Balanced | BalanceState::Uneven)
+        {
+            balance.state = BalanceState::Waiting;
+            balance.message.clone_from(reason);
+        }
+        outcome
+    }
+}
+
+impl Facts<'_> {
+    /// Returns whether no node can have used any database.
+    fn is_new(&self) -> bool {
+        let mut databases = self.inventory.ledger.databases.iter();
+        !problems::has_been_made(self.observed) && databases.all(|database| database.weight.is_none())
+    }
+
+    /// Returns whether a database has the kind that the spec asks for.
+    fn is_current(&self, database: &Entry) -> bool {
+        managed::is_same_kind(
+            database.template.as_ref(),
+            managed::template_kind(&self.observed.cluster),
+        )
+    }
+
+    /// Returns whether a database exists, and has a DSN that all nodes can use.
+    fn is_published(&self, database: &Entry) -> bool {
+        let is_usable = |dsn: &Dsn| {
+            let is_sqlite = matches!(dsn, Dsn::Found { scheme } if scheme == "sqlite");
+            dsn.is_supported() && (self.observed.shared_disk || !is_sqlite)
+        };
+        matches!(self.inventory.presence(database), Presence::Ours(_))
+            && self.inventory.dsns.get(&database.name).is_some_and(is_usable)
+    }
+
+    /// Returns why a database is not known to be open on every node that responds.
+    fn unopened(&self, database: &Entry) -> Option<String> {
+        let nodes = self.observed.nodes.iter();
+        if !nodes.clone().any(facts::is_healthy) {
+            return Some("waiting for a node to serve".to_owned());
+        }
+        let reports = nodes.filter_map(|node| Some((node.name.as_str(), node.report.as_ref()?)));
+        unopened(&database.name, reports).map(|report| report.observed().to_owned())
+    }
+
+    /// Returns whether a database holds slots, or a started repartition uses it.
+    fn is_needed(&self, database: &Entry) -> bool {
+        self.usage.needed().contains(&database.name.as_str())
+    }
+
+    /// Returns why no database of the spec's kind may be added, and none may be drained for its sake.
+    fn template_problem(&self) -> Option<Report> {
+        let kind = managed::template_kind(&self.observed.cluster);
+        if kind.is_some() {
+            return self.inventory.kind_problem(kind).cloned();
+        }
+        // Following this edit would move production data to evaluation databases.
+        let mut databases = self.inventory.ledger.databases.iter();
+        let in_use = databases.find(|database| {
+            self.spec.count > 0 && database.template.is_some() && database.weight == Some(1)
+        })?;
+        let observed = format!(
+            "managedDatabases.template is missing, but {} was created from one; add the template back",
+            in_use.name
+        );
+        Some(Report::new(&TEMPLATE_UNUSABLE, observed))
+    }
+
+    fn object(&self, database: &Entry) -> String {
+        let name = managed::object_name(&self.observed.cluster, &database.name);
+        match &database.template {
+            Some(template) => format!("{} {name}", template.kind),
+            None if self.observed.shared_disk => format!("file {}.db", database.name),
+            None => format!("StatefulSet {name}"),
+        }
+    }
+
+    fn problem_of(&self, database: &Entry) -> Option<Report> {
+        let object = self.object(database);
+        let id = objects::cluster_label(&self.observed.cluster);
+        let label = format!("the label {}={id}", labels::LABEL_CLUSTER_ID);
+        match self.inventory.presence(database) {
+            Presence::Ours(_) => None,
+            Presence::Unknown => self.inventory.kind_problem(database.template.as_ref()).cloned(),
+            Presence::Foreign => Some(Report::new(
+                &NAME_TAKEN,
+                format!(
+                    "{object}, or a part of it, lacks {label}; add that only if it is this cluster's database"
+                ),
+            )),
+            Presence::Missing if database.weight.is_none() || self.usage.is_unused(&database.name) => None,
+            Presence::Missing if self.observed.shared_disk => Some(
+                Report::new(
+                    &DATABASE_MISSING,
+                    format!("{object} is missing, and may have held data"),
+                )
+                .with_remedy("put the file back, or restore a backup with tim restore"),
+            ),
+            Presence::Missing => Some(Report::new(
+                &DATABASE_MISSING,
+                format!("{object} is missing, and may have held data; restore it with {label}"),
+            )),
+        }
+    }
+
+    fn problems(&self) -> Vec<Problem> {
+        let databases = self.inventory.ledger.databases.iter();
+        let used = databases.filter(|database| database.state != DatabaseState::Retired);
+        let mut reports: Vec<Report> = self.inventory.problem.iter().cloned().collect();
+        reports.extend(self.template_problem());
+        reports.extend(used.filter_map(|database| self.problem_of(database)));
+        reports.dedup();
+        let stalling = |report| Problem::stalling(Area::Databases, report);
+        reports.into_iter().map(stalling).collect()
+    }
+
+    /// Returns the next change of a database's object.
+    fn action(&self, database: &Entry, updates: &updates::Updates) -> Option<Action> {
+        let name = database.name.clone();
+        let is_retired = database.state == DatabaseState::Retired;
+        match self.inventory.presence(database) {
+            // Only an entry that nodes have never been given can be created empty.
+            Presence::Missing => {
+                let is_requested = !database.created && database.weight.is_none() && !is_retired;
+                (is_requested && self.is_current(database)).then_some(Action::Create(name))
+            }
+            Presence::Ours(found) if found.is_retired != is_retired => {
+                Some(Action::Label { name, is_retired })
+            }
+            Presence::Ours(_) if is_retired => deletion::obstacle(self, database)
+                .is_none()
+                .then_some(Action::Delete(name)),
+            Presence::Ours(found) => {
+                (found.is_incomplete || updates.due.contains(&name)).then_some(Action::Update(name))
+            }
+            Presence::Foreign | Presence::Unknown => None,
+        }
+    }
+
+    /// Returns what a database waits for.
+    fn message(&self, database: &Entry, updates: &updates::Updates) -> String {
+        if let Some(report) = self.problem_of(database) {
+            return report.condition_message();
+        }
+        let secret = &database.dsn_secret_ref;
+        match database.state {
+            DatabaseState::Provisioning if !database.created => format!("creating {}", self.object(database)),
+            DatabaseState::Provisioning if !self.is_published(database) => format!(
+                "waiting for a PostgreSQL or MySQL DSN in Secret {}, key {}",
+                secret.name, secret.key
+            ),
+            DatabaseState::Provisioning => {
+                let reason = database.weight.and_then(|_| self.unopened(database));
+                reason.unwrap_or_else(|| "waiting for the other new databases".to_owned())
+            }
+            DatabaseState::Serving => match &updates.hold {
+                Some(hold) if updates::is_outdated(self, database) => format!("its update waits {hold}"),
+                _ if database.template.is_none() && !self.observed.shared_disk => {
+                    "for evaluation only: one PostgreSQL pod, without replication".to_owned()
+                }
+                _ => String::new(),
+            },
+            DatabaseState::Draining => "waiting until its data has moved; see status.balance".to_owned(),
+            DatabaseState::Retired => {
+                deletion::obstacle(self, database).unwrap_or_else(|| "being deleted".to_owned())
+            }
+        }
+    }
+}
