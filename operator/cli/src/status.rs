@@ -9,6 +9,7 @@ pub mod document;
 pub mod exposure;
 pub mod federation;
 pub mod jobs;
+pub mod managed;
 pub mod observation;
 pub mod rewind;
 pub mod room;

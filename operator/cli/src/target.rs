@@ -84,6 +84,8 @@ pub trait Target: Send + Sync {
     }
     /// Sets the number of nodes.
     async fn scale(&self, cluster: &str, replicas: i32) -> Outcome<()>;
+    /// Sets `spec.managedDatabases.count`.
+    async fn scale_databases(&self, cluster: &str, count: u32) -> Outcome<()>;
     /// Whether the clusters run on this machine.
     fn is_local(&self) -> bool;
     /// Returns a name for a new target database, or `None` if this target cannot create one.

@@ -5,6 +5,7 @@ use super::data_centers::{self, DataCenterRow};
 use super::exposure::{self, ExposureRow};
 use super::federation::{self, FederationRow};
 use super::jobs::{self, JobRow};
+use super::managed::ManagedDatabaseRow;
 use super::observation::{NodeObservation, Observation};
 use super::rewind::{self, RewindRow};
 use super::room;
@@ -79,6 +80,8 @@ pub struct StatusDocument {
     pub jobs: Vec<JobRow>,
     /// Periodic tasks that have failed for at least a minute. They do not affect the verdict.
     pub failing_tasks: Vec<FailingTaskRow>,
+    /// The databases of `spec.managedDatabases`, oldest first.
+    pub managed_databases: Vec<ManagedDatabaseRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
 }
@@ -277,6 +280,7 @@ impl StatusDocument {
             capacity: capacity::rows(observation),
             jobs: jobs::rows(observation),
             failing_tasks: tasks::rows(observation),
+            managed_databases: observation.managed_databases.clone(),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

@@ -24,6 +24,8 @@ pub struct Observation {
     pub concurrent_moves: Option<u32>,
     /// The databases in the spec.
     pub databases: Vec<DeclaredDatabase>,
+    /// The value of `status.databases`.
+    pub managed_databases: Vec<super::managed::ManagedDatabaseRow>,
     /// The wanted nodes and any others that still exist, by ordinal.
     pub nodes: Vec<NodeObservation>,
     /// Unfinished repartitions, the active one first.

@@ -85,6 +85,16 @@ impl KubernetesTarget {
         Ok(target)
     }
 
+    async fn patch_spec(&self, cluster: &str, spec: serde_json::Value, operation: &str) -> Outcome<()> {
+        let patch = Patch::Merge(serde_json::json!({"spec": spec}));
+        let parameters = PatchParams {
+            field_manager: Some(labels::USER_MANAGER.into()),
+            ..PatchParams::default()
+        };
+        let patched = self.clusters_api().patch(cluster, &parameters, &patch).await;
+        patched.map(drop).map_err(|error| self.failure(operation, &error))
+    }
+
     fn clusters_api(&self) -> Api<TimCluster> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
@@ -384,16 +394,13 @@ impl Target for KubernetesTarget {
     }
 
     async fn approve_plan(&self, cluster: &str, plan: &str) -> Outcome<()> {
-        let patch =
-            Patch::Merge(serde_json::json!({"spec": {"partitioning": {"balance": {"approvedPlan": plan}}}}));
-        let parameters = PatchParams {
-            field_manager: Some(labels::USER_MANAGER.into()),
-            ..PatchParams::default()
-        };
-        let patched = self.clusters_api().patch(cluster, &parameters, &patch).await;
-        patched
-            .map(drop)
-            .map_err(|error| self.failure("approve the plan", &error))
+        let spec = serde_json::json!({"partitioning": {"balance": {"approvedPlan": plan}}});
+        self.patch_spec(cluster, spec, "approve the plan").await
+    }
+
+    async fn scale_databases(&self, cluster: &str, count: u32) -> Outcome<()> {
+        let spec = serde_json::json!({"managedDatabases": {"count": count}});
+        self.patch_spec(cluster, spec, "scale the databases").await
     }
 
     async fn keys(&self, cluster: &str) -> Outcome<ClusterKeys> {
@@ -635,6 +642,7 @@ fn observation(
             Timestamp::now().duration_since(created.0)
         });
     let current = status.observed_generation == cluster.metadata.generation;
+    let cluster = &*tim_plan::managed::effective(cluster);
     Observation {
         cluster: cluster.name_any(),
         cluster_id: cluster.cluster_id(),
@@ -656,6 +664,7 @@ fn observation(
         nodes,
         repartitions: repartition_observations(repartitions),
         update: update_step(&status),
+        managed_databases: crate::status::managed::rows(&status),
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller: if current {
             Controller::Current

@@ -275,6 +275,14 @@ impl Target for LocalTarget {
         edited.map(drop).map_err(|error| objects_failure(&error))
     }
 
+    async fn scale_databases(&self, cluster: &str, count: u32) -> Outcome<()> {
+        self.edit(cluster, |object| {
+            if let Some(managed) = &mut object.spec.managed_databases {
+                managed.count = count;
+            }
+        })
+    }
+
     fn is_local(&self) -> bool {
         true
     }
@@ -453,6 +461,7 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
         nodes: seen.nodes.iter().map(node_observation).collect(),
         repartitions: repartition_observations(&seen.repartitions),
         update: update_step(&status),
+        managed_databases: crate::status::managed::rows(&status),
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller,
         image: None,

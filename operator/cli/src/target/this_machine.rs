@@ -49,13 +49,6 @@ fn instead(kubectl: &str, verb: &Verb) -> Option<(&'static str, String)> {
             let stop = format!("{kubectl} scale timcluster {cluster} --replicas 0");
             Some(("tim down", format!("{stop} stops the nodes and keeps the data")))
         }
-        Verb::Scale(scale) if scale.databases.is_some() => Some((
-            "tim scale --databases",
-            format!(
-                "{kubectl} edit timcluster {}, and change spec.databases in Balanced mode",
-                scale.cluster
-            ),
-        )),
         Verb::Database(database) => {
             let cluster = &database.cluster;
             let name = &database.database;

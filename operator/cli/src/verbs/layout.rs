@@ -84,6 +84,7 @@ impl DeclaredLayout {
 
 impl LayoutDocument {
     fn of(object: &TimCluster) -> Self {
+        let object = &*tim_plan::managed::effective(object);
         let mode = object.spec.partitioning.mode;
         let status = object.status.as_ref();
         let current = status.filter(|status| status.observed_generation == object.metadata.generation);
@@ -201,7 +202,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &LayoutArgumen
 
 /// Returns how to switch to Balanced mode, unless the cluster has it.
 fn balancing_hint(object: &TimCluster, is_local: bool, invocation: &Invocation) -> Option<String> {
-    match object.spec.partitioning.mode {
+    match tim_plan::managed::effective(object).spec.partitioning.mode {
         PartitioningMode::Balanced => None,
         PartitioningMode::Manual if is_local => {
             let count = object.spec.databases.len().max(2);

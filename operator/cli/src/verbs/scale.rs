@@ -37,6 +37,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &ScaleArgument
         .databases
         .iter()
         .any(|database| database.name == tim_plan::names::ONLY_DATABASE)
+        && observed.managed_databases.is_empty()
         && replicas > 1
     {
         let text = format!(

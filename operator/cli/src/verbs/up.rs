@@ -119,7 +119,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
             return detach::run(&start, global).await;
         }
     }
-    start.foreground(loaded, printer).await
+    Box::pin(start.foreground(loaded, printer)).await
 }
 
 /// Prints what a start would do. The manifests must have been validated.

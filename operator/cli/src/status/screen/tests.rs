@@ -63,6 +63,7 @@ fn document() -> StatusDocument {
         capacity: Vec::new(),
         jobs: Vec::new(),
         failing_tasks: Vec::new(),
+        managed_databases: Vec::new(),
         room_to_lose_a_node: false,
         no_room_because: Some("needs 3 serving".into()),
         certificates_not_after: Some("2027-01-20T00:00:00Z".into()),

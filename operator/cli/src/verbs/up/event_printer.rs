@@ -111,7 +111,9 @@ impl EventPrinter {
         let cluster = &applied.cluster.object;
         let name = cluster.metadata.name.clone().unwrap_or_default();
         let places = databases::places(store, &directory.cluster(&name), cluster).unwrap_or_default();
-        let ranges = if cluster.spec.partitioning.layout.is_empty() {
+        let ranges = if let Some(managed) = &cluster.spec.managed_databases {
+            cluster.spec.databases.len() + managed.count as usize
+        } else if cluster.spec.partitioning.layout.is_empty() {
             places.len()
         } else {
             cluster.spec.partitioning.layout.len()

@@ -37,3 +37,37 @@ fn databases_are_added_refused_and_removed_without_a_restart() {
     up.signal("-TERM");
     assert_eq!(up.await_end().code(), Some(0));
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn managed_databases_are_scaled_retired_and_never_replaced_with_empty_files() {
+    let place = place();
+    let manifest = "apiVersion: timcluster.io/v1alpha1\nkind: TimCluster\nmetadata: {name: chat}\n\
+                    spec: {replicas: 1, managedDatabases: {count: 2}}\n";
+    std::fs::write(place.file(), manifest).unwrap();
+    let path = |name: &str| place.folder.path().join(".tim/chat/data").join(name);
+    let run = |line: &str| {
+        let output = place.run(&line.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    run("up chat.yaml --detach");
+    run("scale chat --databases 3 --wait");
+    assert!(run("status").contains("db-1, db-2, db-3: Serving"));
+    run("scale chat --databases 2 --wait");
+    await_that("db-3 is retired", || path("db-3.retired").exists());
+    assert!(run("status").contains("db-3: Retired; holds no data; you can delete file db-3.db"));
+    assert!(path("db-3.db").exists() && !path("sqlite.db").exists());
+    run("down");
+
+    std::fs::rename(path("db-2.db"), path("moved")).unwrap();
+    let mut up = place.start(&["up", "chat.yaml"]);
+    await_that("the missing file is reported", || {
+        (up.output() + &up.errors()).contains("TIM-K170")
+    });
+    assert!(!path("db-2.db").exists());
+    std::fs::rename(path("moved"), path("db-2.db")).unwrap();
+    place.await_healthy(1);
+    up.signal("-TERM");
+    up.await_end();
+}
