@@ -103,6 +103,8 @@ pub enum Feature {
     /// An address's devices record the owner's login that they derive from, and guests their home's last
     /// confirmation.
     DerivedAccess,
+    /// Rows are deleted while their range is being copied, and the repartition deletes their copies.
+    CopiedDeletions,
 }
 
 impl Feature {
@@ -152,7 +154,7 @@ impl Feature {
             | Self::ConcurrentRepartitions
             | Self::PresenceDigests
             | Self::Partners => FeatureLevel(6),
-            Self::DerivedAccess => FeatureLevel(7),
+            Self::DerivedAccess | Self::CopiedDeletions => FeatureLevel(7),
         }
     }
 }

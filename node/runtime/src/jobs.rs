@@ -36,7 +36,7 @@ pub enum Stopped {
 }
 
 impl Stopped {
-    /// Rows can be neither deleted nor re-encrypted while their range is being copied.
+    /// Rows cannot be re-encrypted while their range is being copied, or deleted during its cutover.
     pub const COPYING: Self = Self::Waiting("a repartition to end");
 }
 

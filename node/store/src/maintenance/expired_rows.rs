@@ -1,7 +1,6 @@
 //! Finds and deletes expired tokens, blocks, reports and push registrations, and delivered events.
 //!
-//! Such rows have no effect, so any node may delete them at any time. A range that is being copied keeps
-//! them, because both sides are compared.
+//! Such rows have no effect, so any node may delete them at any time.
 
 use sea_orm::{QueryResult, Value};
 use serde::{Deserialize, Serialize};
@@ -10,7 +9,7 @@ use tim_core::push;
 
 use crate::sql::entity::{ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::sql::error::StoreError;
-use crate::sql::fence::{Access, FenceState};
+use crate::sql::fence::Access;
 use crate::sql::param::{param, params};
 use crate::sql::rows::{MAX_PIECE_ROWS, after};
 use crate::sql::schema::{Column, Table};
@@ -140,9 +139,9 @@ pub struct Page {
 pub async fn find(database: &Database, position: &Position, now_ms: i64) -> Result<Page, StoreError> {
     database
         .transact(Access::Read, async |transaction| {
-            let mut quiet = transaction.all_fences().await?;
-            quiet.retain(|fence| fence.state == FenceState::Open && !fence.copying);
-            let Some(rule) = RULES.get(position.rule).filter(|_| !quiet.is_empty()) else {
+            let mut fences = transaction.all_fences().await?;
+            fences.retain(|fence| transaction.allows_deletions(fence));
+            let Some(rule) = RULES.get(position.rule).filter(|_| !fences.is_empty()) else {
                 return Ok(Page::default());
             };
             transaction.order_by_index().await?;
@@ -154,13 +153,13 @@ pub async fn find(database: &Database, position: &Position, now_ms: i64) -> Resu
             };
             let mut page = read_page(transaction, rule, position, (rule.cutoff)(now_ms)).await?;
             page.rows
-                .retain(|row| quiet.iter().any(|fence| fence.covers(row.slot())));
+                .retain(|row| fences.iter().any(|fence| fence.covers(row.slot())));
             Ok(page)
         })
         .await
 }
 
-/// Deletes rows of one page, except those that have changed since, or whose range is being copied by now.
+/// Deletes rows of one page, except those that have changed since, or whose range allows no deletion by now.
 #[tim_macros::boxed]
 pub async fn delete(database: &Database, rows: &[ExpiredRow]) -> Result<(), StoreError> {
     let Some(rule) = rows.first().map(|row| &RULES[row.rule]) else {
@@ -172,18 +171,16 @@ pub async fn delete(database: &Database, rows: &[ExpiredRow]) -> Result<(), Stor
             transaction.take(slots).await?;
             let mut keys = Vec::new();
             for row in rows {
-                if transaction.is_quiet(row.slot()) {
+                if transaction.may_delete(row.slot()) {
                     keys.push(row.identity.clone());
                 }
-            }
-            if keys.is_empty() {
-                return Ok(());
             }
             // All writers lock rows in key order.
             keys.sort_unstable();
             transaction
                 .delete_matching(rule.table, &rule.identity(), keys)
-                .await
+                .await?;
+            Ok(())
         })
         .await
 }

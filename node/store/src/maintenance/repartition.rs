@@ -8,7 +8,7 @@
 //!   holds that fence.
 //! - Once the source's fence is marked as copying, its writers record their changes in `tim_change`. That
 //!   table is a set of keys with versions: the current state of a row is copied, and its record is deleted if
-//!   the version is unchanged.
+//!   the version is unchanged. A deleted row has a record of another kind, and its copy is deleted first.
 //! - The source's fence alone decides the cutover.
 //! - After a reversible cutover the source's `moved` fence retains its rows, and the target opens with
 //!   changes being recorded. The steps of [`Plan::reversed`] then copy changes back, roll back, or close the
@@ -24,6 +24,7 @@ mod copy;
 mod count;
 mod cutover;
 mod delete;
+mod deletions;
 mod divide;
 mod guard;
 mod join;
@@ -57,6 +58,7 @@ pub use abandoned::clean_abandoned;
 pub(crate) use compatibility::check_known_schema;
 pub use count::{Estimate, copied_rows, estimate_range, estimate_rows};
 pub use cutover::reopen_closing;
+pub use deletions::has_uncopied_deletions;
 pub use open::finish_move;
 pub use recovery::{highest_term, raise_terms, reconcile};
 pub use reserve::Reserve;

@@ -14,8 +14,7 @@
 //! A grant stays until the oldest retained entry is 8 days younger, because its session may still have
 //! messages.
 //!
-//! Nothing is deleted in a range that a repartition is copying, because the target would keep the rows. A
-//! later scan deletes them.
+//! A range that allows no deletion at the moment is left to a later scan.
 
 mod batch;
 mod count;

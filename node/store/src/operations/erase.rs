@@ -16,9 +16,8 @@
 //! One row remains: the keyed ID with an empty credential, which keeps the ID from being reused. Of an
 //! external user, only the rows of `hide_history` remain ([`DeletedId::Free`]).
 //!
-//! Rows cannot be deleted while a repartition copies their range, because the target would keep them. Steps
-//! that delete rows then return [`crate::Removal::Copying`] and are retried later. Steps that hide or
-//! overwrite content run at once.
+//! A step that deletes rows returns [`crate::Removal::Copying`] while a repartition prevents that, and is
+//! retried later. Steps that hide or overwrite content run at once.
 
 mod cursors;
 mod details;

@@ -20,7 +20,7 @@ use crate::tables::{replica, signed_event};
 const EVENTS_AT_ONCE: usize = 16;
 
 /// Deletes the content of the events from `first` to `last`. The caller holds the conversation's lock in a
-/// range that is not being copied.
+/// range that allows deletions.
 pub(crate) async fn expire(
     transaction: &mut Transaction,
     (slot, conversation): (Slot, &RowKey),

@@ -110,8 +110,8 @@ entities! {
         code: 31, layout: ByKey, invalidates: Always(&[Kind::Activity, Kind::Membership]),
     }
 
-    /// Events that await delivery to an external endpoint. A delivered row is deleted or, in a range that is
-    /// being copied, gets `sent` 1.
+    /// Events that await delivery to an external endpoint. A delivered row is deleted or, where a repartition
+    /// prevents that, gets `sent` 1.
     Outbox, outbox, OUTBOX = "tim_outbox" {
         key: { slot: RowSlot, event: KeyedId },
         columns: { target: i16, sent: Flag, made_ns: i64, sealed: Sealed },
@@ -138,8 +138,8 @@ entities! {
         code: 51, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The changes that a peer data centre has not acknowledged. While a range is being copied, a
-    /// cleared row gets `kind` 0 instead of being deleted.
+    /// The changes that a peer data centre has not acknowledged. Where a repartition prevents its
+    /// deletion, a cleared row gets `kind` 0.
     Owed, owed, OWED = "tim_owed" {
         key: { slot: RowSlot, subject: KeyedId, peer: KeyedId },
         columns: { kind: i16, first_seq: i64, last_seq: i64, since_ns: i64, sealed: Sealed },
@@ -242,8 +242,8 @@ entities! {
         code: 83, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The queue of work for hosted addresses. `subject` is an address or a conversation. While a range is
-    /// being copied, a finished task gets `kind` 0 instead of being deleted.
+    /// The queue of work for hosted addresses. `subject` is an address or a conversation. Where a repartition
+    /// prevents its deletion, a finished task gets `kind` 0.
     HostingTask, hosting_task, HOSTING_TASK = "tim_hosting_task" {
         key: { slot: RowSlot, subject: KeyedId, task: KeyedId },
         columns: { kind: i16, due_ms: i64, sealed: Sealed },
@@ -337,7 +337,7 @@ entities! {
     }
 
     /// This data centre's votes on the owners of new account IDs. A row is deleted when its account arrives
-    /// or, in a range that is being copied, emptied.
+    /// or, where a repartition prevents that, emptied.
     NameVote, name_vote, NAME_VOTE = "tim_name_vote" {
         key: { slot: RowSlot, account: KeyedId },
         columns: { sealed: Sealed },
@@ -345,8 +345,8 @@ entities! {
     }
 
     /// The name index of the people directory. `term` is a keyed hash of a tenant and of word prefixes in a
-    /// display name or topic. The value 1 flags a subject that has changed, and 0 replaces a deletion in a
-    /// range that is being copied.
+    /// display name or topic. The value 1 flags a subject that has changed, and 0 replaces a deletion that a
+    /// repartition prevents.
     NameTerm, name_term, NAME_TERM = "tim_name_term" {
         key: { slot: RowSlot, subject: KeyedId, ordinal: i16 },
         columns: { term: i64 },

@@ -193,7 +193,7 @@ mod tests {
             (GRANT.insert(), true),
             (PUSH.insert(), true),
             (ATTACHMENT.select(), false),
-            (PUSH.delete(), false),
+            (PUSH.unrecorded_delete(), false),
             (ACCOUNT_CONVERSATION.insert(), false),
         ] {
             let written = Written::default();

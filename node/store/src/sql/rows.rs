@@ -5,7 +5,6 @@ use tim_core::id::Slot;
 
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
-use crate::sql::lookup::target_row;
 use crate::sql::model::Model;
 use crate::sql::param::params;
 use crate::sql::schema::{Column, Kind, Table};
@@ -258,47 +257,6 @@ impl Transaction {
             values,
         )
     }
-
-    /// Deletes those of `rows` that still have the same version.
-    pub(crate) async fn delete_unchanged(
-        &self,
-        table: &'static Table,
-        rows: &[Row],
-    ) -> Result<(), StoreError> {
-        if rows.is_empty() {
-            return Ok(());
-        }
-        let (columns, keys) = versioned(table, rows);
-        self.delete_matching(table, &columns, keys).await
-    }
-
-    /// Deletes the rows that have one of the given values in `columns`, which include the primary key.
-    pub(crate) async fn delete_matching(
-        &self,
-        table: &'static Table,
-        columns: &[Column],
-        keys: Vec<Row>,
-    ) -> Result<(), StoreError> {
-        let (keys, values) = row_source(self.engine(), columns, keys);
-        let name = table.name;
-        let equal = equality(columns);
-        let text = match self.engine() {
-            Engine::MySql => format!("DELETE t FROM {keys} STRAIGHT_JOIN {name} t ON {equal}"),
-            Engine::Postgres => format!(
-                "DELETE FROM {name} t USING {keys} WHERE {}",
-                target_row(name, "t", &equal)
-            ),
-            Engine::Sqlite => {
-                let names: Vec<&str> = columns.iter().map(|column| column.name).collect();
-                format!(
-                    "DELETE FROM {name} WHERE ({}) IN (SELECT * FROM {keys})",
-                    names.join(", ")
-                )
-            }
-        };
-        self.run(table.delete(), &text, values).await?;
-        Ok(())
-    }
 }
 
 impl Table {
@@ -332,13 +290,13 @@ pub(crate) fn encrypted_length(table: &Table) -> Option<String> {
 }
 
 /// Returns the condition that joins the key rows `k` to a table `t`.
-fn equality(columns: &[Column]) -> String {
+pub(super) fn equality(columns: &[Column]) -> String {
     let terms = columns.iter().map(|column| format!("t.{0} = k.{0}", column.name));
     terms.collect::<Vec<_>>().join(" AND ")
 }
 
 /// Reduces a table's columns and rows to the primary key and the version.
-fn versioned(table: &Table, rows: &[Row]) -> (Vec<Column>, Vec<Row>) {
+pub(super) fn versioned(table: &Table, rows: &[Row]) -> (Vec<Column>, Vec<Row>) {
     let columns = table.key().iter().chain(table.columns.last());
     let key = |row: &Row| table.key_of(row).iter().chain(row.last()).cloned().collect();
     (columns.copied().collect(), rows.iter().map(key).collect())

@@ -167,7 +167,7 @@ pub(crate) const SIGNED: i16 = 0x800;
 /// a log.
 pub(crate) static CHANGE: Table = Table {
     name: "tim_change",
-    description: "The keys of the rows that were written while their range is being copied.",
+    description: "The keys of the rows that were written while their range is being copied. A negated `table_code` marks a deletion.",
     code: 7,
     columns: &[
         column("slot", Kind::Int),

@@ -6,6 +6,7 @@
 
 mod backoff;
 mod bulk;
+mod delete;
 mod journal;
 mod pipeline;
 mod select;
@@ -13,7 +14,8 @@ mod sqlite;
 mod unlocked;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
@@ -24,6 +26,7 @@ use tokio::sync::Mutex;
 use tracing::Instrument;
 
 pub(crate) use backoff::Backoff;
+pub(crate) use delete::deletion_version;
 pub(crate) use journal::with_journal_place;
 use pipeline::Pipeline;
 pub(crate) use pipeline::Reader;
@@ -72,7 +75,9 @@ impl Table {
         self.writing("UPDATE", Write::Update)
     }
 
-    pub(crate) fn delete(&'static self) -> Summary {
+    /// Only for rows that no database serves, or that never move. The transaction's own methods delete the
+    /// others, and record that for a repartition.
+    pub(crate) fn unrecorded_delete(&'static self) -> Summary {
         self.writing("DELETE", Write::Delete)
     }
 
@@ -106,6 +111,8 @@ pub(crate) struct Transaction {
     pub(crate) mark: HighWaterMark,
     /// The highest written version by key of the change table, in the ranges that are being copied.
     changes: BTreeMap<Row, i64>,
+    /// The keys in the change table of the rows that were deleted in those ranges.
+    deleted: std::sync::Mutex<BTreeSet<Row>>,
     pub(crate) written: Written,
     pub(crate) large_reads: LargeReads,
     /// Its statements run outside a transaction; see [`Database::read`].
@@ -342,12 +349,10 @@ impl Transaction {
             return;
         }
         for row in rows {
-            if let [slot, .., Cell::Number(version)] = &row[..]
+            if let [_, .., Cell::Number(version)] = &row[..]
                 && self.is_copied(row)
             {
-                let code = Cell::Number(table.code.into());
-                let key = vec![slot.clone(), code, Cell::Bytes(table.row_key(row))];
-                let highest = self.changes.entry(key).or_insert(*version);
+                let highest = self.changes.entry(table.change_key(row)).or_insert(*version);
                 *highest = (*highest).max(*version);
             }
         }
@@ -359,6 +364,10 @@ impl Transaction {
     /// [`StoreError::CommitInDoubt`] if the response was lost. After any other error, nothing was changed.
     #[tim_macros::boxed]
     pub(crate) async fn commit(mut self) -> Result<(), StoreError> {
+        let deleted = std::mem::take(self.deleted.get_mut().unwrap_or_else(PoisonError::into_inner));
+        if !deleted.is_empty() {
+            self.record_with_deletions(deleted).await?;
+        }
         let changes = std::mem::take(&mut self.changes);
         if !changes.is_empty() {
             let record = |(key, version)| [key, vec![Cell::Number(version)]].concat();
@@ -554,6 +563,7 @@ impl Database {
             fences: Vec::new(),
             active_key: self.inner.active_key.load(Ordering::Relaxed),
             changes: BTreeMap::new(),
+            deleted: std::sync::Mutex::default(),
             written: Written::default(),
             large_reads: LargeReads::new(access),
             is_unlocked: false,

@@ -5,13 +5,11 @@
 
 mod read;
 
-use sea_orm::{ColumnTrait as _, EntityTrait as _, QueryFilter as _};
 use tim_core::conversation::Annotations;
 use tim_core::id::{Seq, Slot};
 
 use crate::sql::column::{KeyedId, RowSlot, Sealed};
 use crate::sql::contents::Fields;
-use crate::sql::entity::annotation::{Column, Entity};
 use crate::sql::entity::{self, ANNOTATION};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
@@ -98,8 +96,8 @@ pub(crate) async fn write(transaction: &mut Transaction, rows: Vec<AnnotationRow
     let mut deleted = Vec::new();
     let mut updated = Vec::new();
     for row in rows {
-        // A repartition does not copy deletions, so there an empty row stays until retention removes it.
-        if row.annotations.is_empty() && transaction.is_quiet(row.slot) {
+        // Where a repartition prevents deletions, an empty row stays until retention removes it.
+        if row.annotations.is_empty() && transaction.may_delete(row.slot) {
             deleted.push(row.model(Sealed::new()));
         } else {
             updated.push(encode_row(&transaction.database, &row)?);
@@ -116,11 +114,11 @@ pub(crate) async fn delete(
     conversation: &RowKey,
     seq: i64,
 ) -> Result<(), StoreError> {
-    let rows = Entity::delete_many()
-        .filter(Column::Slot.eq(RowSlot(slot)))
-        .filter(Column::Conversation.eq(KeyedId(*conversation)))
-        .filter(Column::Seq.lte(seq));
-    transaction.delete(rows).await.map(drop)
+    let condition = "slot = ? AND conversation = ? AND seq <= ?";
+    transaction
+        .delete_where(&ANNOTATION, condition, params![slot, conversation, seq])
+        .await?;
+    Ok(())
 }
 
 /// Removes a deleted account's reactions to the messages after `after` and up to `until`, and all annotations

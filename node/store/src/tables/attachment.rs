@@ -294,7 +294,7 @@ pub async fn replace(
         .await
 }
 
-/// Deletes a record, unless a repartition is copying its range.
+/// Deletes a record, unless a repartition prevents that.
 pub async fn delete(
     database: &Database,
     epoch: Epoch,

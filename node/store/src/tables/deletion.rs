@@ -213,13 +213,12 @@ pub(crate) async fn is_reserved(transaction: &Transaction, account: &AccountId) 
 }
 
 pub(crate) async fn unreserve(transaction: &Transaction, account: &AccountId) -> Result<(), StoreError> {
-    let text = &format!("DELETE FROM tim_account_deletion WHERE slot = ? AND account = ? AND {IS_RESERVED}");
-    let deleted = transaction.run(
-        ACCOUNT_DELETION.delete(),
-        text,
-        slot_and_key(transaction, account),
-    );
-    deleted.await.map(drop)
+    let condition = &format!("slot = ? AND account = ? AND {IS_RESERVED}");
+    let values = slot_and_key(transaction, account);
+    transaction
+        .delete_where(&ACCOUNT_DELETION, condition, values)
+        .await?;
+    Ok(())
 }
 
 pub(crate) fn slot_and_key(transaction: &Transaction, account: &AccountId) -> Vec<Value> {

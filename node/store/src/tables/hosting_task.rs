@@ -281,7 +281,7 @@ async fn settle_in(transaction: &mut Transaction, queued: &Queued, next: &Next) 
         Next::RepeatAt(due_ms) => (queued.task.as_ref(), (*due_ms, *due_ms)),
         Next::ContinueAt(task, due_ms) => (Some(&**task), (*due_ms, *due_ms)),
     };
-    if task.is_none() && transaction.is_quiet(queued.slot()) {
+    if task.is_none() && transaction.may_delete(queued.slot()) {
         transaction.delete_all(vec![row]).await?;
     } else {
         let is_waiting = queued.is_waiting || matches!(next, Next::WaitUntil(_));

@@ -17,15 +17,13 @@ use tim_core::placement;
 
 use crate::sql::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::sql::contents::Fields;
-use crate::sql::dsn::Engine;
 use crate::sql::entity::{self, OUTBOX};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, FenceState};
 use crate::sql::keys::RowKey;
-use crate::sql::lookup::target_row;
 use crate::sql::param::params;
 use crate::sql::seal::Place;
-use crate::sql::statement::{KeyColumn, KeyRows, key_rows};
+use crate::sql::statement::Cell;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::poll::{self, Poll, PollPosition};
@@ -489,46 +487,22 @@ pub(crate) async fn announce_report(
     transaction.insert_new(vec![row]).await
 }
 
-/// In a range that is being copied, the rows are only marked as sent, because a repartition does not copy
-/// deletions.
+/// Where a repartition prevents deletions, the rows are only marked as sent.
 async fn remove_events_in(transaction: &mut Transaction, events: &[Event]) -> Result<(), StoreError> {
-    let mut gone = KeyRows::new();
+    let mut gone = Vec::new();
     let mut sent = Vec::new();
     for event in events {
         let fence = transaction.held_fence(event.slot);
-        match fence.filter(|fence| fence.state == FenceState::Open) {
-            Some(fence) if fence.copying => sent.push((event.slot, event.id)),
-            Some(_) => {
-                gone.row().number(i64::from(event.slot.0)).bytes(&event.id);
-            }
-            None => {}
+        if transaction.may_delete(event.slot) {
+            gone.push(vec![Cell::Number(event.slot.0.into()), Cell::bytes(&event.id)]);
+        } else if fence.is_some_and(|fence| fence.state == FenceState::Open) {
+            sent.push((event.slot, event.id));
         }
     }
-    if !gone.is_empty() {
-        let text = remove_text(transaction.engine());
-        transaction
-            .run(OUTBOX.delete(), &text, vec![gone.finish()])
-            .await?;
-    }
+    transaction.delete_keys(&OUTBOX, gone).await?;
     let mut rows = Vec::from_iter(transaction.lock_all::<entity::Outbox>(&sent).await?.into_values());
     for row in &mut rows {
         row.sent = Flag(true);
     }
     transaction.update(rows).await
-}
-
-/// Returns the statement that deletes events by key rows.
-fn remove_text(engine: Engine) -> String {
-    let keys = key_rows(engine, &[KeyColumn::Number("slot"), KeyColumn::Bytes("event")]);
-    let equal = "o.slot = k.slot AND o.event = k.event";
-    match engine {
-        Engine::MySql => format!("DELETE o FROM {keys} STRAIGHT_JOIN tim_outbox o ON {equal}"),
-        Engine::Postgres => format!(
-            "DELETE FROM tim_outbox o USING {keys} WHERE {}",
-            target_row(OUTBOX.name, "o", equal)
-        ),
-        Engine::Sqlite => {
-            format!("DELETE FROM tim_outbox WHERE (slot, event) IN (SELECT k.slot, k.event FROM {keys})")
-        }
-    }
 }

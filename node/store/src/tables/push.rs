@@ -267,7 +267,7 @@ async fn apply(
     let mut deleted = Vec::new();
     let mut written = Vec::new();
     for one in locked.into_values() {
-        if one.after.is_none() && transaction.is_quiet(placement::slot(one.device.account.as_bytes())) {
+        if one.after.is_none() && transaction.may_delete(placement::slot(one.device.account.as_bytes())) {
             deleted.extend(one.row);
         } else if one.after != one.before {
             let version = one.row.map_or(0, |row| row.version);

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use sea_orm::{ColumnTrait as _, EntityTrait as _, QueryFilter as _, QueryResult};
+use sea_orm::QueryResult;
 use tim_core::conversation::{EventRecord, EventRef, KnownEvent, Replica, VersionVector};
 use tim_core::id::{ConversationId, MessageKey, Mid, Seq, Slot};
 use tim_core::placement;
@@ -10,10 +10,10 @@ use tim_core::placement;
 use crate::sql::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::sql::contents::Fields;
 use crate::sql::decode::from_columns;
-use crate::sql::entity::event::{Column, Entity};
 use crate::sql::entity::{self, EVENT, REPLICA};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::seal::place;
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows, signed};
@@ -237,9 +237,9 @@ pub(crate) async fn delete_events(
     conversation: &RowKey,
     seq: i64,
 ) -> Result<(), StoreError> {
-    let rows = Entity::delete_many()
-        .filter(Column::Slot.eq(RowSlot(slot)))
-        .filter(Column::Conversation.eq(KeyedId(*conversation)))
-        .filter(Column::Seq.lte(seq));
-    transaction.delete(rows).await.map(drop)
+    let condition = "slot = ? AND conversation = ? AND seq <= ?";
+    transaction
+        .delete_where(&EVENT, condition, params![slot, conversation, seq])
+        .await?;
+    Ok(())
 }

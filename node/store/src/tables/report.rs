@@ -182,16 +182,16 @@ pub async fn remove_in_range(
     from: Slot,
     accused: &AccountId,
 ) -> Result<(Removal, Slot), StoreError> {
-    let rows = &format!("FROM tim_report WHERE accused = ? AND {IN_RANGE}");
+    let about = &format!("accused = ? AND {IN_RANGE}");
     let values = &|until: Slot| -> Vec<Value> {
         let key = database.keys().account(accused);
         params![key, from, until]
     };
-    // Most accounts have none, and need neither a write nor a quiet range.
+    // Most accounts have none, and need no write.
     let (has_none, until) = database
         .transact(Access::Read, async |transaction| {
             let until = transaction.admit_rest_of_range(from, epoch, Access::Read).await?;
-            let text = format!("SELECT report {rows} LIMIT 1");
+            let text = format!("SELECT report FROM tim_report WHERE {about} LIMIT 1");
             let found = transaction.rows(REPORT.select(), &text, values(until)).await?;
             Ok((found.is_empty(), until))
         })
@@ -204,7 +204,7 @@ pub async fn remove_in_range(
             let until = transaction
                 .admit_rest_of_range(from, epoch, Access::Write)
                 .await?;
-            if !transaction.is_quiet(from) {
+            if !transaction.may_delete(from) {
                 return Ok((Removal::Copying, until));
             }
             let open = format!(
@@ -217,8 +217,7 @@ pub async fn remove_in_range(
                 transaction.update(detached?).await?;
                 return Ok((Removal::Some, until));
             }
-            let text = format!("DELETE {rows}");
-            transaction.run(REPORT.delete(), &text, values(until)).await?;
+            transaction.delete_where(&REPORT, about, values(until)).await?;
             Ok((Removal::Done, until))
         })
         .await

@@ -277,11 +277,11 @@ pub(crate) async fn unindex(
     key: (Slot, RowKey),
     account: &AccountId,
 ) -> Result<(), StoreError> {
-    let text = "DELETE FROM tim_segment_account WHERE slot = ? AND conversation = ? AND pseudonym = ?";
+    let condition = "slot = ? AND conversation = ? AND pseudonym = ?";
     let mut values = key_values(key, &[]);
     values.push(param(transaction.database.keys().pseudonym(&key.1, account)));
     transaction
-        .run(SEGMENT_ACCOUNT.delete(), text, values)
+        .delete_where(&SEGMENT_ACCOUNT, condition, values)
         .await
         .map(drop)
 }

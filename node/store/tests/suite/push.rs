@@ -226,9 +226,15 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
 }
 
 async fn changes_during_a_copy_reach_the_target(engine: Engine) {
+    // Below level 7, a deletion leaves a row that expires after the move.
+    change_during_a_copy(engine, FeatureLevel(6), 1).await;
+    change_during_a_copy(engine, FeatureLevel::SUPPORTED, 0).await;
+}
+
+async fn change_during_a_copy(engine: Engine, level: FeatureLevel, rows_left: usize) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
-    let database = with_push(&split.source, "d0", FeatureLevel::SUPPORTED).await;
+    let database = with_push(&split.source, "d0", level).await;
     let moves = |pair: &Pair| placement::slot(&pair.id.0).min(placement::slot(pair.other.as_bytes())) >= HALF;
     let mut pairs = (0..).map(|number| Pair::new("alice", &format!("bob-{number}")));
     let pair = pairs.find(moves).unwrap();
@@ -258,5 +264,5 @@ async fn changes_during_a_copy_reach_the_target(engine: Engine) {
             .0,
         kept
     );
-    assert_eq!(expire(&target, NOW_MS).await, 1);
+    assert_eq!(expire(&target, NOW_MS).await, rows_left);
 }

@@ -3,6 +3,7 @@
 mod compatibility;
 mod coordinated;
 mod counts;
+mod deletions;
 mod disturbed;
 mod failures;
 mod fixture;

@@ -259,12 +259,18 @@ impl Pair {
 
     /// Makes the two friends: versions 1 and 2, entries 1 and 2.
     pub(crate) async fn befriend(&self, database: &Database) {
+        self.befriend_at(database, EPOCH).await;
+    }
+
+    pub(crate) async fn befriend_at(&self, database: &Database, epoch: Epoch) {
         for (place, (sender, peer)) in [(&self.one, &self.other), (&self.other, &self.one)]
             .into_iter()
             .enumerate()
         {
             let submission = submission(self, sender, peer, Operation::AddFriend, b"hello");
-            let outcome = append_one(database, self.batch(place as u64, vec![submission])).await;
+            let mut batch = self.batch(place as u64, vec![submission]);
+            batch.epoch = epoch;
+            let outcome = append_one(database, batch).await;
             assert!(matches!(outcome, ConversationOutcome::Done { .. }), "{outcome:?}");
         }
     }

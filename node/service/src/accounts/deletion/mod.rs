@@ -9,7 +9,7 @@
 //!    messages, cursors and lists are removed, and finally the task.
 //!
 //! Every step is idempotent. The node that owns the task in the current view (`is_our_turn`) runs it, and the
-//! next owner continues at the stored position. Rows that a repartition is copying are erased after the copy.
+//! next owner continues at the stored position.
 
 mod abandoned;
 mod address;

@@ -293,7 +293,7 @@ async fn truncate(transaction: &Transaction, table: &'static Table) -> Result<()
         return Ok(());
     }
     transaction
-        .run_plain(table.delete(), &format!("TRUNCATE {}", table.name))
+        .run_plain(table.unrecorded_delete(), &format!("TRUNCATE {}", table.name))
         .await
 }
 

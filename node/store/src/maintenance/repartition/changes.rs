@@ -2,7 +2,7 @@
 //!
 //! With the sides swapped, this is also the reverse copy during a rollback window.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -40,6 +40,8 @@ const EXCLUSIVE_WRITE_LIMIT: Duration = Duration::from_secs(2);
 struct Changes {
     records: Vec<Row>,
     batches: Vec<Batch>,
+    /// The primary keys of the rows that were deleted. Those that exist again are in `batches` too.
+    deleted: Vec<Batch>,
     /// Where the next batch begins; `None` at the end of the range.
     next: Option<Slot>,
     /// Whether the range had no other records.
@@ -143,7 +145,23 @@ impl Move<'_> {
         for (table, rows) in &changes.batches {
             self.source()?.authenticate(table, rows)?;
         }
-        self.write_target(&changes.batches).await
+        if changes.deleted.is_empty() {
+            return self.write_target(&changes.batches).await;
+        }
+        self.target()?
+            .transact(Access::Write, async |transaction| {
+                // A step that has timed out may still commit a row that it read before the deletion, and no
+                // version would keep that out. It holds the fence, so the exclusive lock waits for it.
+                self.raise_target(transaction).await?;
+                for (table, keys) in &changes.deleted {
+                    transaction.delete_keys(table, keys.clone()).await?;
+                }
+                for (table, rows) in &changes.batches {
+                    transaction.upsert_unrecorded(table, rows.clone()).await?;
+                }
+                Ok(())
+            })
+            .await
     }
 
     /// Removes the copied records, and returns the number of the remaining ones.
@@ -245,11 +263,18 @@ async fn changed_rows(
     for (table, keys) in keys_by_table(&transaction.database, &records)? {
         batches.push((table, transaction.rows_by_key(table, &keys).await?));
     }
+    let deletions: Vec<Row> = records
+        .iter()
+        .filter(|record| record[1].as_number() < 0)
+        .cloned()
+        .collect();
+    let deleted = keys_by_table(&transaction.database, &deletions)?;
     let last = records.last().filter(|_| records.len() < results.len());
     let next = last.map(|record| Slot(record[0].as_number() as u32));
     Ok(Changes {
         records,
         batches,
+        deleted,
         next,
         is_all: from == range.from && next.is_none(),
     })
@@ -273,20 +298,23 @@ fn cut(records: &mut Vec<Row>, count: usize) {
 /// Returns the primary keys that change records refer to, in pieces for one statement each. Fails on an
 /// unknown table, whose row could not be copied.
 fn keys_by_table(source: &Database, records: &[Row]) -> Result<Vec<Batch>, StoreError> {
-    let mut tables: BTreeMap<i16, Batch> = BTreeMap::new();
+    let mut tables: BTreeMap<i16, (&'static Table, BTreeSet<Row>)> = BTreeMap::new();
     for record in records {
-        let code = i16::try_from(record[1].as_number()).unwrap_or_default();
+        // A row can have a deletion record, whose code is negated, and an ordinary one.
+        let code = i16::try_from(record[1].as_number().abs()).unwrap_or_default();
         let table = Table::of_code(code).ok_or_else(|| unknown_change(source, code))?;
         let key = table
             .parse_key(record[0].as_number(), record[2].as_bytes())
             .ok_or_else(|| source.corrupt(&CHANGE, "a key does not match its table's key format"))?;
-        let (_, keys) = tables.entry(code).or_insert_with(|| (table, Vec::new()));
-        keys.push(key);
+        let (_, keys) = tables.entry(code).or_insert_with(|| (table, BTreeSet::new()));
+        keys.insert(key);
     }
-    let pieces = tables
-        .values()
-        .flat_map(|(table, keys)| keys.chunks(MAX_PIECE_ROWS).map(|keys| (*table, keys.to_vec())));
-    Ok(pieces.collect())
+    let mut pieces = Vec::new();
+    for (table, keys) in tables.into_values() {
+        let keys: Vec<Row> = keys.into_iter().collect();
+        pieces.extend(keys.chunks(MAX_PIECE_ROWS).map(|keys| (table, keys.to_vec())));
+    }
+    Ok(pieces)
 }
 
 #[cfg(test)]

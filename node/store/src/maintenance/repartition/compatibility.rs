@@ -96,8 +96,9 @@ async fn unknown_code(
     values: Vec<sea_orm::Value>,
 ) -> Result<Option<i16>, StoreError> {
     let known = MOVING.map(|table| table.code.to_string()).join(", ");
+    // A deletion record has its table's code negated.
     let text =
-        format!("SELECT table_code FROM {table} WHERE {filter} AND table_code NOT IN ({known}) LIMIT 1");
+        format!("SELECT table_code FROM {table} WHERE {filter} AND ABS(table_code) NOT IN ({known}) LIMIT 1");
     let rows = transaction.rows(summary("SELECT", table), &text, values).await?;
     let code = rows.first().map(|row| row.try_get_by_index(0));
     code.transpose()

@@ -11,7 +11,7 @@ use tim_core::repartition::Done;
 use super::checkpoint::{Checkpoint, checkpoints, write_checkpoint};
 use super::delete::restart_cleanups;
 use super::sweep::Columns;
-use super::{Move, hold_at, refuse};
+use super::{Move, hold_at, raise_at, refuse};
 use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
@@ -137,6 +137,12 @@ impl Move<'_> {
     pub(super) async fn hold_target(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
         self.check_target(hold_at(transaction, self.plan.from).await?)?;
         // A step that outlasts a cancellation may write behind the position of the cleanup.
+        restart_cleanups(transaction).await
+    }
+
+    /// Like [`Self::hold_target`], but excludes all other copies.
+    pub(super) async fn raise_target(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
+        self.check_target(raise_at(transaction, self.plan.from).await?)?;
         restart_cleanups(transaction).await
     }
 

@@ -93,7 +93,9 @@ pub(super) async fn delete_batch(
     if let Some(span) = transaction.page_span(scan, position).await? {
         if span.rows > 0 {
             let text = format!("DELETE FROM {name} WHERE {}", span.condition);
-            transaction.run(table.delete(), &text, span.values).await?;
+            transaction
+                .run(table.unrecorded_delete(), &text, span.values)
+                .await?;
         }
         return Ok((span.rows, span.next));
     }
@@ -120,7 +122,7 @@ async fn delete_in_key_order(
                 format!("DELETE FROM {name} WHERE ({key}) IN (SELECT {key} {batch})")
             }
         };
-        transaction.run(table.delete(), &text, values).await?;
+        transaction.run(table.unrecorded_delete(), &text, values).await?;
     }
     Ok((rows, keys.next))
 }

@@ -7,6 +7,7 @@ use futures::future::try_join;
 use tim_catalogue::repartition as causes;
 
 use super::changes::changes_left;
+use super::deletions::with_deletion_record;
 use super::verified::{Stage, Verified};
 use super::{Move, hold_at};
 use crate::sql::connection::within;
@@ -142,9 +143,9 @@ impl Move<'_> {
         Ok(is_whole.then(|| Verified::new(self.plan.reversed().target_epoch, &source, &target)))
     }
 
-    /// On a reverse plan, records for the cleanup which of the serving tables lack retained rows. Nodes
-    /// delete no row until the window closes. It must be able to close without the old source, so that
-    /// database's errors are ignored.
+    /// On a reverse plan, records for the cleanup which of the serving tables lack retained rows that
+    /// no node has deleted. The window must be able to close without the old source, so that database's
+    /// errors are ignored.
     #[tim_macros::boxed]
     pub(super) async fn note_losses_in_window(&self) -> Result<(), StoreError> {
         let Some(old) = self.target.as_ref().filter(|_| self.plan.is_reverse()) else {
@@ -166,7 +167,8 @@ impl Move<'_> {
                 };
                 let served = FirstKeys::read(transaction, self.range()).await?;
                 for table in MOVING {
-                    if served.lacks(&retained, table) {
+                    let missing = served.missing(&retained, table);
+                    if with_deletion_record(transaction, table, &missing).await?.len() < missing.len() {
                         verified.withdraw(table);
                     }
                 }

@@ -5,9 +5,9 @@
 //! checks that the target has each key of the source. It follows the primary key, because a scan of pages can
 //! miss a row that another program moves.
 //!
-//! Writes may run concurrently, so a row that differs is read again, first in the target. No row is deleted
-//! while a range is being copied. A correct copy is therefore either identical or, if the source has a change
-//! record for it, older or missing.
+//! Writes may run concurrently, so a row that differs is read again, first in the target. A correct copy is
+//! identical, or older or missing if the source has a change record for it. One with a deletion record is
+//! about to be replaced, and is not compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use futures::FutureExt as _;
 use tim_core::repartition::Done;
 
+use super::deletions::with_deletion_record;
 use super::sweep::{Columns, Swept};
 use super::verified::Stage;
 use super::{Move, refuse};
@@ -287,7 +288,7 @@ impl Move<'_> {
         let read = self.target()?.transact(Access::Read, async |transaction| {
             piece_by_key(transaction, table, keys).await
         });
-        let Some(copies) = read.await? else {
+        let Some(mut copies) = read.await? else {
             return Ok(None);
         };
         let snapshot = self
@@ -295,7 +296,11 @@ impl Move<'_> {
             .begin_isolated(Access::Read, Isolation::Snapshot)
             .await?;
         table_checks::pin(&snapshot, &[table.name, CHANGE.name]).await?;
-        let originals = piece_by_key(&snapshot, table, keys).await?;
+        let deleted = with_deletion_record(&snapshot, table, keys).await?;
+        let mut originals = piece_by_key(&snapshot, table, keys).await?;
+        for rows in originals.iter_mut().chain([&mut copies]) {
+            rows.retain(|row| !deleted.contains(table.key_of(row)));
+        }
         let mut comparison = originals.map(|originals| compare(table, originals, copies));
         if let Some(comparison) = &mut comparison {
             let lagging = std::mem::take(&mut comparison.lagging);
@@ -371,14 +376,10 @@ async fn without_change_record(
     if rows.is_empty() {
         return Ok(rows);
     }
-    let record_key = |row: &Row| {
-        let code = Cell::Number(table.code.into());
-        vec![row[0].clone(), code, Cell::Bytes(table.row_key(row))]
-    };
-    let keys: Vec<Row> = rows.iter().map(record_key).collect();
+    let keys: Vec<Row> = rows.iter().map(|row| table.change_key(row)).collect();
     let records = transaction.rows_by_key(&CHANGE, &keys).await?;
     let recorded: BTreeSet<&[Cell]> = records.iter().map(|record| CHANGE.key_of(record)).collect();
-    rows.retain(|row| !recorded.contains(record_key(row).as_slice()));
+    rows.retain(|row| !recorded.contains(table.change_key(row).as_slice()));
     Ok(rows)
 }
 

@@ -17,7 +17,7 @@ use crate::sql::keys::RowKey;
 use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::schema::LANE;
-use crate::sql::statement::{KeyRows, join, key_rows};
+use crate::sql::statement::{Cell, KeyRows, join, key_rows};
 use crate::sql::transaction::Transaction;
 use crate::tables::segment::SEGMENT;
 use crate::tables::{owed, replica};
@@ -70,9 +70,9 @@ pub(super) async fn trim(
 ) -> Result<(Vec<Candidate>, u64), StoreError> {
     let slots = Vec::from_iter(batch.iter().map(|one| one.key.0));
     transaction.take(&slots).await?;
-    // A range that is moving or has moved is trimmed later, by the database that serves it.
+    // A range that is cutting over or has moved is trimmed later, by the database that serves it.
     let mut batch = batch.to_vec();
-    batch.retain(|one| transaction.is_quiet(one.key.0));
+    batch.retain(|one| transaction.may_delete(one.key.0));
     let mut removable = Vec::new();
     for candidate in &batch {
         removable.push(last_removable(transaction, candidate).await?);
@@ -82,8 +82,7 @@ pub(super) async fn trim(
     let confirmed = confirmed_by_all(transaction, &batch, hosted).await?;
     let mut left = Vec::new();
     let mut floors = Vec::new();
-    let mut keys = KeyRows::new();
-    let mut removed = 0;
+    let mut keys = Vec::new();
     for (index, headers) in found.into_iter().enumerate() {
         let mut candidate = batch[index];
         let (slot, conversation) = candidate.key;
@@ -92,17 +91,18 @@ pub(super) async fn trim(
             continue;
         };
         for seq in &expired {
-            keys.row()
-                .number(slot.0.into())
-                .bytes(&conversation)
-                .number(LANE.into())
-                .number(seq.cast_signed());
-            removed += 1;
+            keys.push(vec![
+                Cell::Number(slot.0.into()),
+                Cell::bytes(&conversation),
+                Cell::Number(LANE.into()),
+                Cell::Number(seq.cast_signed()),
+            ]);
         }
         floors.push((candidate, first, up_to));
         left.extend((expired.len() == shape(batch.len()).1).then_some(candidate));
     }
-    delete_exactly(transaction, &MESSAGE, keys, removed).await?;
+    let removed = keys.len() as u64;
+    delete_exactly(transaction, &MESSAGE, keys).await?;
     raise_floors(
         transaction,
         Vec::from_iter(floors.iter().map(|(one, _, up_to)| (one.key, *up_to))),
@@ -128,18 +128,20 @@ async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> 
     while !floors.is_empty() {
         let found: Vec<Vec<i64>> =
             ranges(transaction, &ANNOTATION, "seq", "seq <= ? ORDER BY seq", &floors).await?;
-        let mut keys = KeyRows::new();
-        let mut count = 0;
+        let mut keys = Vec::new();
         let (_, limit) = shape(floors.len());
         for (floor, positions) in std::mem::take(&mut floors).into_iter().zip(found) {
             let ((slot, conversation), _) = floor;
             floors.extend((positions.len() == limit).then_some(floor));
             for seq in positions {
-                keys.row().number(slot.0.into()).bytes(&conversation).number(seq);
-                count += 1;
+                keys.push(vec![
+                    Cell::Number(slot.0.into()),
+                    Cell::bytes(&conversation),
+                    Cell::Number(seq),
+                ]);
             }
         }
-        delete_exactly(transaction, &ANNOTATION, keys, count).await?;
+        delete_exactly(transaction, &ANNOTATION, keys).await?;
     }
     Ok(())
 }
@@ -159,9 +161,9 @@ async fn trim_references(
     let first = first.cast_signed();
     let up_to = up_to.cast_signed();
     if ends_segment {
-        let text = "DELETE FROM tim_segment_account WHERE conversation = ? AND last_seq <= ? AND version > 0";
+        let condition = "conversation = ? AND last_seq <= ? AND version > 0";
         transaction
-            .run(SEGMENT_ACCOUNT.delete(), text, params![conversation, up_to])
+            .delete_where(&SEGMENT_ACCOUNT, condition, params![conversation, up_to])
             .await?;
     }
     if candidate.is_signed {

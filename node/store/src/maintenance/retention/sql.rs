@@ -3,14 +3,12 @@
 use tim_core::id::Slot;
 
 use crate::sql::decode::{FromColumns, result_columns};
-use crate::sql::dsn::Engine;
 use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
-use crate::sql::lookup::target_row;
 use crate::sql::param::params;
-use crate::sql::schema::{Column, LANE, Table};
-use crate::sql::statement::{KeyRows, key_rows};
+use crate::sql::schema::{LANE, Table};
+use crate::sql::statement::Row;
 use crate::sql::transaction::Transaction;
 
 /// The most conversations in a batch.
@@ -85,7 +83,7 @@ pub(super) async fn ranges<T: FromColumns>(
     Ok(found)
 }
 
-/// Deletes `count` rows by their primary keys.
+/// Deletes rows by their primary keys.
 ///
 /// # Errors
 /// [`StoreError::Contention`] if one was changed or deleted meanwhile, because PostgreSQL then passes over
@@ -93,38 +91,10 @@ pub(super) async fn ranges<T: FromColumns>(
 pub(super) async fn delete_exactly(
     transaction: &Transaction,
     table: &'static Table,
-    keys: KeyRows,
-    count: u64,
+    keys: Vec<Row>,
 ) -> Result<(), StoreError> {
-    if count == 0 {
-        return Ok(());
-    }
-    let rows = key_rows(
-        transaction.engine(),
-        &Vec::from_iter(table.key().iter().map(Column::as_key_column)),
-    );
-    let equal = table
-        .key()
-        .iter()
-        .map(|column| format!("t.{0} = k.{0}", column.name));
-    let name = table.name;
-    let equal = Vec::from_iter(equal).join(" AND ");
-    let text = match transaction.engine() {
-        Engine::MySql => format!("DELETE t FROM {rows} STRAIGHT_JOIN {name} t ON {equal}"),
-        Engine::Postgres => format!(
-            "DELETE FROM {name} t USING {rows} WHERE {}",
-            target_row(name, "t", &equal)
-        ),
-        Engine::Sqlite => format!(
-            "DELETE FROM {name} WHERE ({}) IN (SELECT * FROM {rows})",
-            table.key_list()
-        ),
-    };
-    if transaction
-        .run(table.delete(), &text, vec![keys.finish()])
-        .await?
-        < count
-    {
+    let count = keys.len() as u64;
+    if transaction.delete_keys(table, keys).await? < count {
         return Err(StoreError::Contention {
             database: transaction.database.name().clone(),
             attempts: 1,

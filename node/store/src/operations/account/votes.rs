@@ -65,7 +65,7 @@ pub(super) async fn erase_vote(transaction: &mut Transaction, id: &AccountId) ->
     }
     let slot = placement::slot(id.as_bytes());
     let key = transaction.database.keys().account(id);
-    if transaction.is_quiet(slot) {
+    if transaction.may_delete(slot) {
         return transaction.delete_by_key::<entity::NameVote>((slot, key)).await;
     }
     match transaction.lock::<entity::NameVote>((slot, key)).await? {

@@ -35,15 +35,21 @@ pub async fn remove_cursors(
             let admitted = transaction.admit(uses, Access::Write).await?;
             for ((id, _), admitted) in conversations.iter().zip(admitted) {
                 let (slot, conversation) = database.key_of(id);
-                let is_quiet = transaction.is_quiet(slot);
-                if admitted.is_ok() && is_quiet {
+                let may_delete = transaction.may_delete(slot);
+                if admitted.is_ok() && may_delete {
                     keys.row()
                         .number(0)
                         .number(slot.0.into())
                         .bytes(&conversation)
                         .bytes(account);
                 }
-                results.push(admitted.map(|()| if is_quiet { Removal::Done } else { Removal::Copying }));
+                results.push(admitted.map(|()| {
+                    if may_delete {
+                        Removal::Done
+                    } else {
+                        Removal::Copying
+                    }
+                }));
             }
             let query = Query::over(keys, MEMBER.select(), || {
                 format!(

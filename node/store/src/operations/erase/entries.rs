@@ -107,7 +107,7 @@ async fn finish_erasure(
         return Ok(());
     }
     let key = transaction.database.key_of(conversation);
-    if (*is_room || state.head.0 >= SEGMENT) && transaction.is_quiet(key.0) {
+    if (*is_room || state.head.0 >= SEGMENT) && transaction.may_delete(key.0) {
         segment::unindex(transaction, key, &deletion.account).await?;
     }
     // A new version shows conversation lists that their preview may be gone. It makes the home reload the

@@ -1,4 +1,4 @@
-//! Deletes rows, unless a repartition is copying their range.
+//! Deletes the rows of an account or a conversation.
 
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_core::placement;
@@ -15,6 +15,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
 use crate::sql::param::{param, params};
 use crate::sql::schema::LANE;
+use crate::sql::statement::Cell;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::roster::{DEVICE_CLASS, DEVICES};
@@ -39,14 +40,15 @@ pub async fn remove_traces(
             if !transaction.may_remove(&conversation.0, epoch).await? {
                 return Ok(Removal::Copying);
             }
+            // The erasure waits until a copy has this record, and with it the erased entries of its slot.
+            let slot = Cell::Number(placement::slot(&conversation.0).0.into());
+            let conversation_key = Cell::bytes(&database.keys().conversation(conversation));
+            transaction.note_deletions(&ROOM_MEMBER, &[vec![slot, conversation_key, Cell::bytes(key)]]);
             for table in [&MEMBER, &MEMBER_STATE, &ROOM_MEMBER] {
-                let text = format!(
-                    "DELETE FROM {} WHERE slot = ? AND conversation = ? AND account = ?",
-                    table.name
-                );
+                let condition = "slot = ? AND conversation = ? AND account = ?";
                 let mut values = transaction.conversation_key(conversation);
                 values.push(param(key));
-                let deleted = transaction.run(table.delete(), &text, values).await?;
+                let deleted = transaction.delete_where(table, condition, values).await?;
                 if deleted > 0 && table.code == ROOM_MEMBER.code {
                     transaction
                         .written
@@ -118,9 +120,9 @@ pub async fn remove_devices(
                 (&PUSH, ""),
                 (&REPORT, ""),
             ] {
-                let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?{only}", table.name);
+                let condition = format!("slot = ? AND account = ?{only}");
                 let values = params![placement::slot(account.as_bytes()), key];
-                transaction.run(table.delete(), &text, values).await?;
+                transaction.delete_where(table, &condition, values).await?;
             }
             Ok(Removal::Done)
         })
@@ -148,17 +150,17 @@ pub async fn finish_deletion(
                 &REPORT,
                 &ACCOUNT_DELETION,
             ] {
-                let text = format!("DELETE FROM {} WHERE slot = ? AND account = ?", table.name);
                 let values = params![placement::slot(account.as_bytes()), key];
-                transaction.run(table.delete(), &text, values).await?;
+                transaction
+                    .delete_where(table, "slot = ? AND account = ?", values)
+                    .await?;
             }
             budget::delete_counter(transaction, account).await?;
             account_index::delete(transaction, params![placement::slot(account.as_bytes()), key]).await?;
             if id == DeletedId::Free {
-                let text =
-                    "DELETE FROM tim_account WHERE slot = ? AND account = ? AND LENGTH(credential) = 0";
+                let condition = "slot = ? AND account = ? AND LENGTH(credential) = 0";
                 let values = params![placement::slot(account.as_bytes()), key];
-                transaction.run(ACCOUNT.delete(), text, values).await?;
+                transaction.delete_where(&ACCOUNT, condition, values).await?;
             }
             Ok(Removal::Done)
         })
@@ -224,8 +226,8 @@ async fn remove_conversation_in(
             (&OWED, "subject"),
             (&REMOTE_USAGE, "subject"),
         ] {
-            let text = format!("DELETE FROM {} WHERE slot = ? AND {column} = ?", table.name);
-            transaction.run(table.delete(), &text, key()).await?;
+            let condition = format!("slot = ? AND {column} = ?");
+            transaction.delete_where(table, &condition, key()).await?;
         }
     }
     erasure_marker::delete(transaction, conversation).await?;
@@ -243,8 +245,9 @@ async fn remove_conversation_in(
         &KEY_EPOCH,
         &CONVERSATION,
     ]) {
-        let text = format!("DELETE FROM {} WHERE slot = ? AND conversation = ?", table.name);
-        transaction.run(table.delete(), &text, key()).await?;
+        transaction
+            .delete_where(table, "slot = ? AND conversation = ?", key())
+            .await?;
     }
     Ok(Removal::Done)
 }
@@ -255,9 +258,8 @@ async fn delete_entries(
     conversation: &ConversationId,
     up_to: i64,
 ) -> Result<u64, StoreError> {
-    let text =
-        format!("DELETE FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?");
+    let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?");
     let mut values = transaction.conversation_key(conversation);
     values.push(param(up_to));
-    transaction.run(MESSAGE.delete(), &text, values).await
+    transaction.delete_where(&MESSAGE, &condition, values).await
 }

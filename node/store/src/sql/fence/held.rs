@@ -1,5 +1,6 @@
 //! What the fences that a transaction holds allow it to do.
 
+use tim_core::feature::Feature;
 use tim_core::id::{Epoch, Slot};
 use tim_core::placement;
 
@@ -14,7 +15,7 @@ pub enum Removal {
     Done,
     /// One page is deleted. There may be more.
     Some,
-    /// A repartition is copying the range. Retry later.
+    /// A repartition prevents deletions for now: it is cutting over, or the feature level is below 7. Retry later.
     Copying,
 }
 
@@ -27,7 +28,19 @@ impl Transaction {
     /// Takes the fence of an ID for writing, and returns whether rows of its range may be deleted.
     pub(crate) async fn may_remove(&mut self, id: &[u8], epoch: Epoch) -> Result<bool, StoreError> {
         self.admit_one(id, epoch, Access::Write).await?;
-        Ok(self.is_quiet(placement::slot(id)))
+        Ok(self.may_delete(placement::slot(id)))
+    }
+
+    /// Returns whether rows of a slot, whose fence must be held, may be deleted.
+    pub(crate) fn may_delete(&self, slot: Slot) -> bool {
+        self.held_fence(slot)
+            .is_some_and(|fence| self.allows_deletions(fence))
+    }
+
+    /// The coordinators of earlier releases do not copy deletions, so their targets would keep the rows.
+    pub(crate) fn allows_deletions(&self, fence: &Fence) -> bool {
+        fence.state == FenceState::Open
+            && (!fence.copying || self.database.features().enables(Feature::CopiedDeletions))
     }
 
     /// Returns whether no repartition is in progress in a slot's range, whose fence must be held.

@@ -1,10 +1,8 @@
 //! Typed writes. Each insert and update records its rows in a range that is being copied, so that the
 //! repartition copies them again.
-//!
-//! A repartition does not copy deletions, so callers delete only where [`Transaction::is_quiet`] holds.
 
 use sea_orm::sea_query::{Expr, ExprTrait as _};
-use sea_orm::{Condition, DeleteMany, EntityTrait, ModelTrait as _, QueryFilter as _};
+use sea_orm::{Condition, EntityTrait, ModelTrait as _, QueryFilter as _};
 
 use super::Transaction;
 use super::select::{build, equalities};
@@ -139,26 +137,6 @@ impl Transaction {
         let key = row.key();
         self.write_verbatim(M::table(), vec![row.into_cells()], OnConflict::Upsert)
             .await?;
-        self.delete_by_key::<M>(key).await
-    }
-
-    /// Runs a deletion that was built from an entity, and returns the number of rows.
-    pub(crate) async fn delete<E>(&self, rows: DeleteMany<E>) -> Result<u64, StoreError>
-    where
-        E: EntityTrait<Model: Model>,
-    {
-        let (text, values) = build(&rows);
-        self.run(E::Model::table().delete(), &text, values).await
-    }
-
-    pub(crate) async fn delete_by_key<M: Model>(&self, key: M::Key) -> Result<(), StoreError> {
-        let (terms, values) = equalities(M::COLUMNS, M::key_cells(key));
-        let text = format!("DELETE FROM {} WHERE {}", M::table().name, terms.join(" AND "));
-        self.run_later(M::table().delete(), &text, values).await
-    }
-
-    /// Deletes those of `rows` that still have the same version.
-    pub(crate) async fn delete_all<M: Model>(&self, rows: Vec<M>) -> Result<(), StoreError> {
-        self.delete_unchanged(M::table(), &cells(rows)).await
+        self.delete_unrecorded::<M>(M::key_cells(key)).await
     }
 }

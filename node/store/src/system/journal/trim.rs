@@ -85,7 +85,7 @@ async fn trim_in(transaction: &Transaction, from: i64, kept: RowId) -> Result<i6
     let until = kept.0.min(oldest + BATCH_ROWS);
     let text = "DELETE FROM tim_journal WHERE id >= ? AND id < ?";
     transaction
-        .run(JOURNAL.delete(), text, params![oldest, until])
+        .run(JOURNAL.unrecorded_delete(), text, params![oldest, until])
         .await?;
     Ok(until)
 }

@@ -74,8 +74,24 @@ impl FirstKeys {
 
     /// Returns whether this side certainly lacks a row that `other` has in a table.
     pub(crate) fn lacks(&self, other: &Self, table: &Table) -> bool {
+        !self.missing(other, table).is_empty()
+    }
+
+    /// Returns the primary keys of those rows.
+    pub(crate) fn missing(&self, other: &Self, table: &Table) -> Vec<Row> {
         let own = self.of(table);
-        let is_missing = |key| own.binary_search(key).is_err_and(|place| place < KEYS_PER_TABLE);
-        other.of(table).iter().any(is_missing)
+        let is_missing = |key: &&Row| own.binary_search(key).is_err_and(|place| place < KEYS_PER_TABLE);
+        let primary_key = |key: &Row| {
+            let columns = table.key().iter().zip(key.chunks(2));
+            columns
+                .map(|(column, cells)| cells[usize::from(column.kind == Kind::Key)].clone())
+                .collect()
+        };
+        other
+            .of(table)
+            .iter()
+            .filter(is_missing)
+            .map(primary_key)
+            .collect()
     }
 }

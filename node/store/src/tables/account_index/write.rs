@@ -170,12 +170,14 @@ pub(crate) async fn note_renaming(
 
 /// Deletes a row, given the values of its key. A repeated deletion must not unlist the ID's next owner.
 pub(crate) async fn delete(transaction: &Transaction, key: Vec<sea_orm::Value>) -> Result<(), StoreError> {
-    let text = &format!(
-        "DELETE FROM tim_directory WHERE slot = ? AND subject = ? AND kind NOT IN ({}, {})",
+    let condition = &format!(
+        "slot = ? AND subject = ? AND kind NOT IN ({}, {})",
         Kind::People as i16,
         Kind::Bots as i16
     );
-    transaction.run(ACCOUNT_INDEX.delete(), text, key.clone()).await?;
+    transaction
+        .delete_where(&ACCOUNT_INDEX, condition, key.clone())
+        .await?;
     names::delete_terms(transaction, key).await
 }
 

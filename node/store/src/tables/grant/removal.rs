@@ -101,7 +101,7 @@ pub(crate) async fn with_expired(
 
 async fn trim_in(transaction: &mut Transaction, retained: &Retained) -> Result<Removal, StoreError> {
     transaction.take(&[retained.slot]).await?;
-    if !transaction.is_quiet(retained.slot) {
+    if !transaction.may_delete(retained.slot) {
         return Ok(Removal::Copying);
     }
     let values = params![retained.seq, retained.expired_before_ns()];

@@ -150,7 +150,7 @@ async fn write_mailboxes(
         if !held.effects.dropped.is_empty() || after.has_garbage {
             drop_mailbox_entries(transaction, &at, &mut after, &held.effects).await?;
         }
-        if after.is_forgotten(today) && transaction.is_quiet(at.0) {
+        if after.is_forgotten(today) && transaction.may_delete(at.0) {
             removed.extend(held.row);
         } else if Some(&after) != held.before.as_ref() {
             let sealed = transaction
@@ -174,7 +174,7 @@ async fn write_mailboxes(
     Ok(changed)
 }
 
-/// A repartition copies no deletions, so in a range that is being copied the rows stay until a later change.
+/// Where a repartition prevents deletions, the rows stay until a later change.
 async fn drop_mailbox_entries(
     transaction: &Transaction,
     at: &Location,
@@ -196,13 +196,15 @@ async fn drop_mailbox_entries(
             mailbox.note_deleted(Stamp { seq, origin }, size.unsigned_abs().into());
         }
     }
-    mailbox.has_garbage = !transaction.is_quiet(at.0);
+    mailbox.has_garbage = !transaction.may_delete(at.0);
     if !mailbox.has_garbage {
-        let text = format!("DELETE FROM tim_mailbox_entry WHERE {ONE_LOG} AND seq <= ?");
+        let condition = format!("{ONE_LOG} AND seq <= ?");
         let cleared: Vec<Stamp> = mailbox.cleared().stamps().collect();
         for stamp in cleared {
             let values = values(stamp.origin, &[stamp.seq]);
-            transaction.run(MAILBOX_ENTRY.delete(), &text, values).await?;
+            transaction
+                .delete_where(&MAILBOX_ENTRY, &condition, values)
+                .await?;
         }
     }
     Ok(())

@@ -142,8 +142,7 @@ pub(super) async fn change_owed_in(
     let mut deleted = Vec::new();
     let mut updated = Vec::new();
     for (row, old) in after.into_values().zip(before.into_values()) {
-        // A repartition copies states, not deletions.
-        if is_cleared(&row) && transaction.is_quiet(row.slot.0) {
+        if is_cleared(&row) && transaction.may_delete(row.slot.0) {
             deleted.push(old);
         } else if row != old {
             updated.push(row);

@@ -237,11 +237,10 @@ async fn settle_notices_in(
                     .database
                     .encrypt(place(&OUTBOX, &[&queued.id]), &fields)?;
             }
-            (Checked::Done, _) if transaction.is_quiet(queued.slot) => {
+            (Checked::Done, _) if transaction.may_delete(queued.slot) => {
                 deleted.push(row);
                 continue;
             }
-            // A repartition copies states, not deletions.
             (Checked::Done, _) => row.sent = Flag(true),
         }
         row.made_ns = queued_ms.saturating_mul(1_000_000);

@@ -180,7 +180,7 @@ async fn write_items<T: Item>(
         }
     }
     for (key, (version, stored)) in rows {
-        if transaction.is_quiet(slot) {
+        if transaction.may_delete(slot) {
             deleted.push(row(key, None, version)?);
         } else if stored.is_some() {
             written.push(row(key, None, version + 1)?);

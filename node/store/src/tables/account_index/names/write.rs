@@ -80,10 +80,10 @@ pub(crate) async fn delete_terms(transaction: &Transaction, key: Vec<Value>) -> 
     if !transaction.database.features().enables(Feature::NameIndex) {
         return Ok(());
     }
-    let text = "DELETE FROM tim_name_term WHERE slot = ? AND subject = ? \
+    let condition = "slot = ? AND subject = ? \
          AND NOT EXISTS (SELECT 1 FROM tim_directory d WHERE d.slot = ? AND d.subject = ?)";
     transaction
-        .run_later(NAME_TERM.delete(), text, [key.clone(), key].concat())
+        .delete_where_later(&NAME_TERM, condition, [key.clone(), key].concat())
         .await
 }
 
@@ -114,7 +114,7 @@ async fn replace_terms_in(
             }
         }
         for (ordinal, (term, version)) in stored {
-            if transaction.is_quiet(key.0) {
+            if transaction.may_delete(key.0) {
                 deleted.push(row(key, ordinal, term, version));
             } else if term != Term::UNUSED {
                 written.push(row(key, ordinal, Term::UNUSED, version + 1));
