@@ -360,7 +360,27 @@ fn rewind(node: &Arc<Layers>) {
     observe_u64(&names::PARTITION_MISSING, one(node, missing));
 }
 
+/// Preparing and copying, as values of `tim.repartition.phase`.
+const COPY_PHASES: [u64; 2] = [1, 2];
+
+/// Concurrent repartitions have different sources.
+fn copied_rows(node: &Layers) -> Readings {
+    let running = Status::running(&node.control, &node.repartitions);
+    let copying = running
+        .into_iter()
+        .filter(|status| COPY_PHASES.contains(&status.phase_number));
+    let reading = |status: Status| {
+        let source = attribute(&names::DATABASE_SOURCE, status.source_database);
+        (status.rows_copied, vec![source])
+    };
+    copying.map(reading).collect()
+}
+
 fn repartition(node: &Arc<Layers>) {
+    let weak = Arc::downgrade(node);
+    observe_u64(&names::REPARTITION_COPY_ROWS, move || {
+        weak.upgrade().map_or_else(Vec::new, |node| copied_rows(&node))
+    });
     let running = |metric, read: fn(Status) -> u64, combine: fn(u64, u64) -> u64| {
         let value = move |node: &Layers| {
             let running = Status::running(&node.control, &node.repartitions);

@@ -423,6 +423,24 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimRepartitionStalled", namespace="n", timcluster="chat"}', value: 1}
 
+- name: one of two concurrent copies stops
+  interval: 1m
+  input_series:
+  - series: 'tim_repartition_copy_rows{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_source="d0"}'
+    values: 0+10x5 50x20
+  - series: 'tim_repartition_copy_rows{job="tim-node", namespace="n", timcluster="chat", pod="chat-0", tim_database_source="d1"}'
+    values: 0+10x25
+  - series: 'tim_repartition_copy_rows{job="tim-node", namespace="n", timcluster="ok", pod="ok-0", tim_database_source="d0"}'
+    values: 0+10x5 stale
+  promql_expr_test:
+  - expr: *node
+    eval_time: 15m
+    exp_samples: []
+  - expr: *node
+    eval_time: 25m
+    exp_samples:
+    - {labels: '{alertname="TimRepartitionStalled", namespace="n", timcluster="chat"}', value: 1}
+
 - name: the cutover is retried for an hour
   interval: 1m
   input_series:

@@ -88,6 +88,12 @@ metrics! {
         description: "rows copied by the running repartitions",
     }
 
+    REPARTITION_COPY_ROWS: Gauge = "tim.repartition.copy.rows" {
+        unit: "{row}",
+        description: "rows copied by each repartition that is preparing or copying, and is neither paused nor held",
+        attributes: [DATABASE_SOURCE],
+    }
+
     REPARTITION_ROWS_ESTIMATED: Gauge = "tim.repartition.rows_estimated" {
         unit: "{row}",
         description: "estimated rows that the running repartitions have to copy",
