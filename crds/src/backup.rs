@@ -189,7 +189,7 @@ pub struct BackupLoss {
     pub lost_attachments: i64,
     /// Number of files that do not decrypt.
     pub damaged_attachments: i64,
-    /// Number of database rows that do not decrypt.
+    /// Number of database rows that do not decrypt, and of conversations that disagree with their messages.
     pub damaged_rows: i64,
 }
 
