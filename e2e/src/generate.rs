@@ -2,6 +2,7 @@
 //! test compares them.
 
 mod access;
+mod admin_api;
 mod command_line;
 mod configuration;
 mod custom_resources;
@@ -28,6 +29,7 @@ pub fn all() -> Vec<Generated> {
         path: Path::new("docs/reference").join(name),
         text,
     };
+    let openapi = tim_node::administrators_api();
     let mut files = vec![
         page("errors.md", errors::render()),
         page("configuration.md", configuration::render()),
@@ -38,7 +40,8 @@ pub fn all() -> Vec<Generated> {
         page("tasks.md", tasks::render()),
         page("ports.md", ports::render()),
         page("schema.md", schema::render()),
-        page("administrators-api.json", tim_node::administrators_api()),
+        page("admin-api.md", admin_api::render(&openapi)),
+        page("administrators-api.json", openapi),
     ];
     files.push(Generated {
         path: PathBuf::from("docs/clients/frames.md"),
