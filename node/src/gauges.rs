@@ -295,8 +295,12 @@ fn snapshot_ages(node: &Layers) -> Readings {
     readings
 }
 
+/// Includes the databases that this node has never opened, such as a spare that was down at its start.
 fn reachable(node: &Layers) -> Readings {
-    let databases = node.databases.store().databases();
+    let open = node.databases.store().databases();
+    let mut databases = node.databases.declared();
+    databases.retain(|name| !open.contains(name) && node.databases.error_at(name).is_some());
+    databases.extend(open);
     databases
         .into_iter()
         .map(|name| {
