@@ -69,9 +69,9 @@ impl Repartition {
 
     /// Returns whether [`Hold::Copy`] keeps the current phase from advancing.
     #[must_use]
-    pub fn is_held(&self) -> bool {
+    pub fn is_held(&self, unix_ms: i64) -> bool {
         let phase = &self.progress.phase;
-        self.settings.hold == Hold::Copy
+        self.settings.at(unix_ms).hold == Hold::Copy
             && ((phase.can_cancel() && !self.cancel) || *phase == Phase::Cleaning)
     }
 }
@@ -164,6 +164,11 @@ impl Command {
     #[must_use]
     pub fn required_feature(&self) -> Option<Feature> {
         match self {
+            Self::Start(Start { settings, .. }) | Self::Update { settings, .. }
+                if settings.timed_hold.is_some() =>
+            {
+                Some(Feature::TimedHolds)
+            }
             Self::Start(start) if start.options.others_max > 0 => Some(Feature::ConcurrentRepartitions),
             Self::Start(start) if start.plan.kind == Kind::Divide => Some(Feature::DividedRanges),
             Self::Start(Start { settings, .. }) | Self::Update { settings, .. }

@@ -103,6 +103,8 @@ pub enum Feature {
     /// An address's devices record the owner's login that they derive from, and guests their home's last
     /// confirmation.
     DerivedAccess,
+    /// A repartition's hold can begin at a set time.
+    TimedHolds,
     /// Rows are deleted while their range is being copied, and the repartition deletes their copies.
     CopiedDeletions,
 }
@@ -154,7 +156,7 @@ impl Feature {
             | Self::ConcurrentRepartitions
             | Self::PresenceDigests
             | Self::Partners => FeatureLevel(6),
-            Self::DerivedAccess | Self::CopiedDeletions => FeatureLevel(7),
+            Self::TimedHolds | Self::DerivedAccess | Self::CopiedDeletions => FeatureLevel(7),
         }
     }
 }

@@ -29,7 +29,7 @@ use crate::id::Term;
 
 pub use machine::Coordinator;
 pub(crate) use plan::is_default;
-pub use plan::{Direction, Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, Settings};
+pub use plan::{Direction, Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, Settings, TimedHold};
 pub use progress::{Ending, Phase, Progress, Rollback, Statistics};
 pub use step::{Done, Step, StepError};
 
@@ -42,6 +42,10 @@ pub const ASSUMED_COPY_RATE: u64 = ASSUMED_ROWS_PER_SECOND * (1 + LATER_PHASES_P
 
 /// An input of [`Coordinator`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "an event is handled at once, and never stored in bulk"
+)]
 pub enum Event {
     /// This node has become the leader, and resumes the repartition.
     Lead {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tim_catalogue::{Report, repartition as causes};
 use tim_core::control::Repartition;
 use tim_core::id::Slot;
-use tim_core::repartition::{Ending, Hold, Kind, OperationId, Phase, Settings};
+use tim_core::repartition::{Ending, Hold, Kind, OperationId, Phase, Settings, TimedHold};
 use tim_proto::control::v1 as api;
 
 /// The width of the fence's `operation` column.
@@ -50,11 +50,8 @@ pub(super) async fn update(node: &Layers, message: api::UpdateRepartitionRequest
         rows_per_second: message.rows_per_second,
         rollback_window_seconds: message.rollback_window_seconds,
         rollback: message.rollback,
-        hold: match message.hold() {
-            api::RepartitionHold::Unspecified => Hold::None,
-            api::RepartitionHold::Cutover => Hold::Cutover,
-            api::RepartitionHold::Copy => Hold::Copy,
-        },
+        hold: hold(message.hold()),
+        timed_hold: message.timed_hold.map(timed_hold),
         ..Settings::default()
     };
     let operation = OperationId(message.operation_id.clone());
@@ -122,9 +119,33 @@ fn request(message: &api::StartRepartitionRequest) -> Result<Request, Report> {
             manual_cutover: message.manual_cutover,
             rows_per_second: message.rows_per_second,
             rollback_window_seconds: message.rollback_window_seconds,
+            timed_hold: message.timed_hold.map(timed_hold),
             ..Settings::default()
         },
     })
+}
+
+fn hold(message: api::RepartitionHold) -> Hold {
+    match message {
+        api::RepartitionHold::Unspecified => Hold::None,
+        api::RepartitionHold::Cutover => Hold::Cutover,
+        api::RepartitionHold::Copy => Hold::Copy,
+    }
+}
+
+fn timed_hold(message: api::TimedHold) -> TimedHold {
+    TimedHold {
+        hold: hold(message.hold()),
+        from_ms: message.from_unix_ms,
+    }
+}
+
+fn describe_hold(hold: Hold) -> api::RepartitionHold {
+    match hold {
+        Hold::None => api::RepartitionHold::Unspecified,
+        Hold::Cutover => api::RepartitionHold::Cutover,
+        Hold::Copy => api::RepartitionHold::Copy,
+    }
 }
 
 /// Returns a repartition with its current measurements. The caller must not hold a borrow of the control
@@ -138,11 +159,6 @@ fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
         Kind::Move => api::RepartitionOperation::Move,
         Kind::Merge => api::RepartitionOperation::Merge,
         Kind::Divide => api::RepartitionOperation::Divide,
-    };
-    let hold = match settings.hold {
-        Hold::None => api::RepartitionHold::Unspecified,
-        Hold::Cutover => api::RepartitionHold::Cutover,
-        Hold::Copy => api::RepartitionHold::Copy,
     };
     let is_before_window = progress.phase.can_cancel() || progress.phase == Phase::CuttingOver;
     let saturate = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
@@ -186,7 +202,11 @@ fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
         manual_cutover: settings.manual_cutover,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
-        hold: hold.into(),
+        hold: describe_hold(settings.hold).into(),
+        timed_hold: settings.timed_hold.map(|timed| api::TimedHold {
+            hold: describe_hold(timed.hold).into(),
+            from_unix_ms: timed.from_ms,
+        }),
         rollback_deadline_unix_ms: status.rollback_deadline_unix_ms.unwrap_or(0),
         reversible: settings.rollback_window_seconds > 0 && (is_before_window || progress.can_roll_back()),
         standbys_unknown: false,

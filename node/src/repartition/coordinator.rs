@@ -67,7 +67,8 @@ impl Coordination {
             self.recorder.clone(),
             max_pause,
         ));
-        steps.apply(known.settings);
+        let mut settings = known.settings.at(clock::wall_ms());
+        steps.apply(settings);
         let mut coordinator = Coordinator::new(config);
         let mut tasks = JoinSet::new();
         let trace = OperationTrace::of(&operation.0);
@@ -75,7 +76,7 @@ impl Coordination {
         let mut events = VecDeque::from([Event::Lead {
             term,
             progress: known.progress.clone(),
-            settings: known.settings,
+            settings,
             unix_ms: clock::wall_ms(),
         }]);
         events.extend(known.cancel.then_some(Event::Cancel));
@@ -117,13 +118,16 @@ impl Coordination {
                     let Some(held) = view.borrow_and_update().state.repartitions.get(&operation).cloned() else {
                         return;
                     };
-                    if held.settings != known.settings {
-                        steps.apply(held.settings);
-                        events.push_back(Event::Settings(held.settings));
-                    }
                     events.extend((held.cancel && !known.cancel).then_some(Event::Cancel));
                     known = held;
                 }
+            }
+            // First in the queue, so that no result of a step starts a cutover after a timed hold has begun.
+            let current = known.settings.at(clock::wall_ms());
+            if current != settings {
+                settings = current;
+                steps.apply(settings);
+                events.push_front(Event::Settings(settings));
             }
         }
     }

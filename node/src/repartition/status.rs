@@ -11,6 +11,7 @@ use tim_catalogue::{Report, repartition as causes};
 use tim_cluster::control::ControlGroup;
 use tim_core::control::Repartition;
 use tim_core::repartition::{Ending, Phase, Progress};
+use tim_node_runtime::clock;
 
 /// The value of the phase metric while a repartition is paused or its copy is held. The alerts on a stalled
 /// phase ignore it.
@@ -91,7 +92,7 @@ impl Status {
             .rows_estimated
             .max(measured.rows_estimated)
             .max(rows_copied);
-        let is_suspended = held.is_paused() || held.is_held();
+        let is_suspended = held.is_paused() || held.is_held(clock::wall_ms());
         let is_copying = progress.phase == Phase::Copying && is_current && !is_suspended && failure.is_none();
         let limit = held.settings.rows_per_second;
         // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its

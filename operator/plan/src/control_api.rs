@@ -245,6 +245,7 @@ pub fn start_request(start: &Start) -> StartRepartitionRequest {
         manual_cutover: start.manual_cutover,
         rollback_window_seconds: start.rollback_window_seconds,
         concurrent_max: start.concurrent_max,
+        timed_hold: None,
     }
 }
 
@@ -263,6 +264,7 @@ pub fn update_request(operation_id: &str, settings: &Settings) -> UpdateRepartit
         rows_per_second: settings.rows_per_second,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
+        timed_hold: None,
     }
 }
 

@@ -145,7 +145,7 @@ impl Plan {
 }
 
 /// What a repartition leaves for later. Unlike a pause, a hold keeps the backlog of changes small.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Hold {
     #[default]
     None,
@@ -153,6 +153,14 @@ pub enum Hold {
     Cutover,
     /// The copy, the verification and the cleanup wait too.
     Copy,
+}
+
+/// A hold that begins without a further request, as at the end of a maintenance window.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimedHold {
+    pub hold: Hold,
+    /// When it begins, in Unix milliseconds.
+    pub from_ms: i64,
 }
 
 /// The administrator's desired state. The default is an automatic cutover without a rollback window.
@@ -175,9 +183,21 @@ pub struct Settings {
     pub rollback: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub hold: Hold,
+    /// It takes effect through [`Self::at`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub timed_hold: Option<TimedHold>,
 }
 
 impl Settings {
+    /// Returns the settings that are in effect at a Unix time.
+    #[must_use]
+    pub fn at(mut self, unix_ms: i64) -> Self {
+        if let Some(timed) = self.timed_hold.filter(|timed| timed.from_ms <= unix_ms) {
+            self.hold = self.hold.max(timed.hold);
+        }
+        self
+    }
+
     /// Returns whether a rollback is requested and has not been abandoned.
     #[must_use]
     pub fn wants_rollback(&self) -> bool {

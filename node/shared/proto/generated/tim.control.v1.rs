@@ -561,6 +561,15 @@ pub struct RecoverControlGroupReply {
     #[prost(message, optional, tag = "1")]
     pub cause: ::core::option::Option<Cause>,
 }
+/// A hold that the nodes begin by themselves, as at the end of a maintenance window. It lasts until an update removes
+/// it, and needs feature level 7.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TimedHold {
+    #[prost(enumeration = "RepartitionHold", tag = "1")]
+    pub hold: i32,
+    #[prost(sint64, tag = "2")]
+    pub from_unix_ms: i64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartRepartitionRequest {
     #[prost(string, tag = "1")]
@@ -593,6 +602,8 @@ pub struct StartRepartitionRequest {
     /// feature level 6, and an open rollback window does not count.
     #[prost(uint32, tag = "10")]
     pub concurrent_max: u32,
+    #[prost(message, optional, tag = "11")]
+    pub timed_hold: ::core::option::Option<TimedHold>,
 }
 /// The whole desired state: every field replaces the current value. A refused request changes nothing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -616,6 +627,8 @@ pub struct UpdateRepartitionRequest {
     pub rollback: bool,
     #[prost(enumeration = "RepartitionHold", tag = "7")]
     pub hold: i32,
+    #[prost(message, optional, tag = "8")]
+    pub timed_hold: ::core::option::Option<TimedHold>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RepartitionStatusRequest {
@@ -739,9 +752,11 @@ pub struct Repartition {
     /// How fast `n_changes_pending` has recently changed; negative while it falls. Absent until it has been measured.
     #[prost(sint64, optional, tag = "65")]
     pub backlog_growth_per_second: ::core::option::Option<i64>,
-    /// The hold in effect; see UpdateRepartitionRequest.
+    /// The requested holds; see UpdateRepartitionRequest.
     #[prost(enumeration = "RepartitionHold", tag = "66")]
     pub hold: i32,
+    #[prost(message, optional, tag = "67")]
+    pub timed_hold: ::core::option::Option<TimedHold>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BalanceRequest {

@@ -10,7 +10,7 @@ use crate::support::{TestCluster, eventually, operator, replace_file, sqlite};
 use std::time::Duration;
 use tim_proto::control::v1::{
     CancelRepartitionRequest, ListRepartitionsRequest, RecoverControlGroupRequest, Repartition,
-    RepartitionHold, RepartitionOperation, RepartitionPhase, StartRepartitionRequest,
+    RepartitionHold, RepartitionOperation, RepartitionPhase, StartRepartitionRequest, TimedHold,
     UpdateRepartitionRequest,
 };
 
@@ -301,6 +301,82 @@ async fn interval_moves_alone_under_chat_and_its_hold_keeps_the_backlog_small() 
     for (number, pair) in pairs.into_iter().enumerate() {
         pair.check_stored(&cluster, number).await;
     }
+}
+
+/// Returns a split at one row per second, whose window ends in two seconds.
+fn split_with_window(hold: RepartitionHold) -> StartRepartitionRequest {
+    StartRepartitionRequest {
+        rows_per_second: 1,
+        timed_hold: Some(TimedHold {
+            hold: hold.into(),
+            from_unix_ms: tim_node_runtime::clock::wall_ms() + 2_000,
+        }),
+        ..split_request("split", 1, 0)
+    }
+}
+
+#[tim_macros::scenario]
+async fn timed_hold_begins_without_a_request_and_outlasts_a_restart() {
+    for (hold, phase) in [
+        (RepartitionHold::Cutover, RepartitionPhase::ReadyToCutOver),
+        (RepartitionHold::Copy, RepartitionPhase::Copying),
+    ] {
+        let mut cluster = cluster(1).await;
+        cluster.friends("alice", "bob").await;
+        let mut control = operator::connect(&cluster, 0).await;
+        let request = split_with_window(hold);
+        assert_eq!(start(&mut control, request.clone()).await, None);
+        until(&mut control, "split", |found| found.n_rows_copied > 0).await;
+        cluster.advance(Duration::from_secs(3)).await;
+        let unthrottled = UpdateRepartitionRequest {
+            timed_hold: request.timed_hold,
+            ..settings("split")
+        };
+        assert_eq!(update(&mut control, unthrottled).await, None);
+        cluster.restart(0).await;
+        await_control_group(&cluster).await;
+        cluster.advance(Duration::from_secs(5)).await;
+        let mut control = operator::connect(&cluster, 0).await;
+        let held = until(&mut control, "split", |_| true).await;
+        assert_eq!((held.phase(), held.timed_hold), (phase, request.timed_hold));
+        assert_eq!(update(&mut control, settings("split")).await, None);
+        until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    }
+}
+
+#[tim_macros::scenario]
+async fn timed_hold_needs_feature_level_7() {
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    cluster.extra = "[upgrade]\nhold_feature_level = 6\n".to_owned();
+    let cluster = run(cluster).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    let refusal = start(&mut control, split_with_window(RepartitionHold::Cutover)).await;
+    assert_eq!(refusal.as_deref(), Some("TIM-R115"));
+}
+
+#[tim_macros::scenario]
+async fn spare_that_never_opens_is_reported_in_the_status_and_the_metrics() {
+    let mut cluster = cluster(1).await;
+    let directory = cluster.directory.path().to_owned();
+    let below_a_file = format!("sqlite:{}", directory.join("data/d0.db/d1.db").display());
+    replace_file(&directory.join("dsn/d1"), &below_a_file);
+    cluster.kill(0);
+    cluster.spawn(0);
+    cluster.ready(0).await;
+    let is_reported = |status: &serde_json::Value| {
+        let spare = &status["databases"][1];
+        spare["reachable"] == false && spare["cause"].is_object()
+    };
+    cluster.until_status(0, "the spare's cause", is_reported).await;
+    // The alert TimDatabaseUnreachable reads this series.
+    let metrics = cluster.metrics(0).await;
+    let mut series = metrics
+        .lines()
+        .filter(|line| line.starts_with("tim_database_reachable"));
+    assert!(
+        series.any(|line| line.contains("\"d1\"") && line.ends_with(" 0")),
+        "{metrics}"
+    );
 }
 
 #[tim_macros::scenario]

@@ -336,6 +336,7 @@ fn move_and_merge_start_with_their_settings() {
             manual_cutover: true,
             rollback_window_seconds: 60,
             concurrent_max: 1,
+            timed_hold: None,
         };
         assert_eq!(crate::control_api::start_request(&start), expected);
     }

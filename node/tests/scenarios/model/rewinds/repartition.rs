@@ -86,6 +86,7 @@ impl<'a> Mover<'a> {
             manual_cutover: route.is_some(),
             rollback_window_seconds: if has_window { WINDOW_SECONDS } else { 0 },
             concurrent_max: 1,
+            timed_hold: None,
         };
         let reply = Box::pin(self.control.start_repartition(request)).await.unwrap();
         let cause = reply.into_inner().cause;
