@@ -1,6 +1,7 @@
-//! Checks the relative links of all Markdown pages.
+//! Checks the links between Markdown pages, and those that programs print.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+use crate::error_codes::sources;
 use regex::Regex;
 use std::path::{Path, PathBuf};
 use tim_e2e::generate::repository_root;
@@ -59,5 +60,40 @@ fn relative_links_and_anchors_resolve() {
         }
     }
     assert!(checked > 500, "only {checked} links were found");
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// Returns whether `PATH` or `PATH#ANCHOR` exists, where the path starts at the repository's root.
+fn resolves(link: &str) -> bool {
+    let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let page = repository_root().join(path);
+    page.exists() && (anchor.is_empty() || anchors(&page).contains(&anchor.to_owned()))
+}
+
+/// The list has the links in the error messages and alerts of all releases. Add to it, and never remove one.
+#[test]
+fn links_that_released_programs_print_resolve() {
+    let links = include_str!("released_links.txt").lines();
+    let broken: Vec<_> = links.filter(|link| !resolves(link)).collect();
+    assert!(
+        broken.is_empty(),
+        "keep a page or a heading that points onward: {broken:#?}"
+    );
+}
+
+#[test]
+fn pages_that_the_source_names_exist() {
+    let link = Regex::new(r"\bdocs/[\w/-]+\.md(#[\w-]+)?").unwrap();
+    let mut checked = 0;
+    let mut broken = Vec::new();
+    for source in sources() {
+        for found in link.find_iter(&source.text) {
+            checked += 1;
+            if !resolves(found.as_str()) {
+                broken.push(format!("{}: {}", source.path, found.as_str()));
+            }
+        }
+    }
+    assert!(checked > 20, "only {checked} links were found");
     assert!(broken.is_empty(), "{broken:#?}");
 }
