@@ -6,6 +6,7 @@ mod backup;
 mod bench;
 mod bulk_import;
 mod chat;
+mod groups;
 mod network;
 mod repartition;
 mod reports;
@@ -136,9 +137,11 @@ fn file_name(program: &str) -> &str {
     program.rsplit('/').next().unwrap_or(program)
 }
 
-/// Returns the command definition, for help and completion.
+/// Returns the command definition, for parsing, help and completion.
 pub fn command() -> clap::Command {
-    Arguments::command()
+    let command = Arguments::command();
+    let template = groups::help_template(&command);
+    command.help_template(template)
 }
 
 #[cfg(test)]

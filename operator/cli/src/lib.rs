@@ -19,13 +19,14 @@ pub mod question;
 pub mod schemas;
 pub mod servers;
 pub mod status;
+mod suggestion;
 pub mod table;
 pub mod target;
 pub mod terminal;
 pub mod verbs;
 
 use arguments::{Arguments, Global, Verb};
-use clap::Parser;
+use clap::FromArgMatches;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use exit::Exit;
 use failure::{Failure, Outcome};
@@ -41,7 +42,8 @@ pub fn main() -> ExitCode {
         let words: Vec<String> = std::env::args().skip(1).collect();
         return finish(&plain, verbs::completion::run_for_kubectl(&plain, &words));
     }
-    let mut arguments = match Arguments::try_parse() {
+    let matches = arguments::command().try_get_matches();
+    let mut arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) => return finish(&plain, refuse(&plain, &error)),
     };
@@ -66,8 +68,8 @@ fn refuse(terminal: &Terminal, error: &clap::Error) -> Outcome {
         terminal.result(error.to_string().trim_end());
         return Ok(Exit::Done);
     }
-    if let Some((what, nearest)) = misspelt(error) {
-        return Err(Failure::usage(format!("{what}; did you mean {nearest}?")));
+    if let Some(message) = unknown_word(error) {
+        return Err(Failure::usage(message));
     }
     let text = error.to_string();
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
@@ -82,8 +84,8 @@ fn refuse(terminal: &Terminal, error: &clap::Error) -> Outcome {
     Err(failure)
 }
 
-/// Returns an unknown subcommand, option or value, and the closest known one.
-fn misspelt(error: &clap::Error) -> Option<(String, String)> {
+/// Describes an unknown subcommand or a misspelt option.
+fn unknown_word(error: &clap::Error) -> Option<String> {
     let word = |kind| match error.get(kind)? {
         ContextValue::String(word) => Some(word.clone()),
         // clap lists the closest match last.
@@ -91,12 +93,23 @@ fn misspelt(error: &clap::Error) -> Option<(String, String)> {
         _ => None,
     };
     match error.kind() {
-        ErrorKind::InvalidSubcommand => Some((
-            format!("unknown subcommand \"{}\"", word(ContextKind::InvalidSubcommand)?),
-            word(ContextKind::SuggestedSubcommand)?,
-        )),
-        ErrorKind::UnknownArgument => Some((
-            format!("unknown option {}", word(ContextKind::InvalidArg)?),
+        ErrorKind::InvalidSubcommand => {
+            let unknown = word(ContextKind::InvalidSubcommand)?;
+            let root = arguments::command();
+            // The usage line names the command that the word was given to.
+            let usage = error.get(ContextKind::Usage)?.to_string();
+            let mut parent = &root;
+            for name in usage.split_whitespace() {
+                parent = parent.find_subcommand(name).unwrap_or(parent);
+            }
+            Some(match suggestion::subcommand(parent, &unknown) {
+                Some(meant) => format!("unknown subcommand \"{unknown}\"; did you mean {meant}?"),
+                None => format!("unknown subcommand \"{unknown}\""),
+            })
+        }
+        ErrorKind::UnknownArgument => Some(format!(
+            "unknown option {}; did you mean {}?",
+            word(ContextKind::InvalidArg)?,
             word(ContextKind::SuggestedArg)?,
         )),
         _ => None,

@@ -3,12 +3,16 @@
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::{OutputFormat, write_document};
+use crate::suggestion;
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted, Terminal};
 use schemars::JsonSchema;
 use serde::Serialize;
 use tim_catalogue::wire::WireCode;
 use tim_catalogue::{Cause, Severity, command_line};
+
+/// How many codes are listed for a word that is no code.
+const MENTIONS_MAX: usize = 10;
 
 /// Output of `tim explain`.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -42,6 +46,14 @@ pub struct Explanation {
     /// Whether the error clears automatically once its cause is resolved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retried: Option<bool>,
+}
+
+impl Explanation {
+    /// Returns whether the name, the summary or the cause contains the text, which must be in upper case.
+    fn mentions(&self, text: &str) -> bool {
+        let mut parts = [&self.name, &self.what].into_iter().chain(&self.why);
+        parts.any(|part| part.to_ascii_uppercase().contains(text))
+    }
 }
 
 impl From<&Cause> for Explanation {
@@ -79,10 +91,7 @@ impl From<&WireCode> for Explanation {
 pub fn run(terminal: &Terminal, format: OutputFormat, code: Option<&str>) -> Outcome {
     let codes = match code {
         Some(code) => vec![find(code)?],
-        None => tim_catalogue::all()
-            .map(Explanation::from)
-            .chain(tim_catalogue::wire::ALL.iter().map(Explanation::from))
-            .collect(),
+        None => all().collect(),
     };
     match format {
         OutputFormat::Json | OutputFormat::Yaml => {
@@ -104,6 +113,11 @@ pub fn run(terminal: &Terminal, format: OutputFormat, code: Option<&str>) -> Out
     Ok(Exit::Done)
 }
 
+fn all() -> impl Iterator<Item = Explanation> {
+    let wire = tim_catalogue::wire::ALL.iter().map(Explanation::from);
+    tim_catalogue::all().map(Explanation::from).chain(wire)
+}
+
 fn find(code: &str) -> Outcome<Explanation> {
     if let Some(cause) = tim_catalogue::find(code) {
         return Ok(cause.into());
@@ -111,17 +125,38 @@ fn find(code: &str) -> Outcome<Explanation> {
     if let Some(known) = code.trim().parse().ok().and_then(tim_catalogue::wire::explain) {
         return Ok(known.into());
     }
-    let wanted = code.trim().to_ascii_uppercase();
-    let nearest = tim_catalogue::all()
-        .map(|cause| cause.code)
-        .max_by(|left, right| {
-            strsim::jaro_winkler(left, &wanted).total_cmp(&strsim::jaro_winkler(right, &wanted))
-        });
-    let hint = nearest.map_or_else(String::new, |nearest| format!("; did you mean {nearest}?"));
-    Err(Failure::new(
-        &command_line::UNKNOWN_CODE,
-        format!("\"{code}\" is not a known code{hint}"),
-    ))
+    Err(unknown(code))
+}
+
+/// Suggests a similar code for a mistyped one, and lists the codes that mention any other word.
+fn unknown(word: &str) -> Failure {
+    let refuse = |hint: &str| {
+        let observed = format!("\"{word}\" is not a known code{hint}");
+        Failure::new(&command_line::UNKNOWN_CODE, observed)
+    };
+    let wanted = word.trim().to_ascii_uppercase();
+    let wanted = wanted.trim_start_matches("TIM-");
+    let codes = tim_catalogue::all().map(|cause| cause.code.trim_start_matches("TIM-"));
+    if let Some(nearest) = suggestion::nearest(wanted, codes)
+        && wanted.starts_with(char::is_alphabetic)
+    {
+        return refuse(&format!("; did you mean TIM-{nearest}?"));
+    }
+    let mentions: Vec<Explanation> = all().filter(|known| known.mentions(wanted)).collect();
+    if wanted.is_empty() || mentions.is_empty() {
+        return refuse("");
+    }
+    let mut failure = refuse("").remedy("run tim explain with one of the codes that mention it:");
+    for known in mentions.iter().take(MENTIONS_MAX) {
+        failure = failure.detail(format!("{:10}{}", known.code, known.what));
+    }
+    if mentions.len() > MENTIONS_MAX {
+        let more = mentions.len() - MENTIONS_MAX;
+        failure = failure.detail(format!(
+            "and {more} more; tim explain --output yaml prints all codes"
+        ));
+    }
+    failure
 }
 
 fn show(terminal: &Terminal, explanation: &Explanation) {
@@ -172,6 +207,22 @@ mod tests {
         }
         assert_eq!(find("4104").unwrap().name, "PARAMS");
         assert_eq!(find("s103").unwrap().code, "TIM-S103");
+    }
+
+    #[test]
+    fn word_lists_the_codes_that_mention_it() {
+        let message = find("jwt").unwrap_err().to_string();
+        assert!(message.contains("The JWT issuer's keys"), "{message}");
+        assert!(!message.contains("did you mean"), "{message}");
+        let common = find("database").unwrap_err().to_string();
+        assert_eq!(common.lines().count(), MENTIONS_MAX + 2, "{common}");
+        for unrelated in ["xyzzy", ""] {
+            let message = find(unrelated).unwrap_err().to_string();
+            assert!(
+                message.contains("known code") && !message.contains(['?', '\n']),
+                "{message}"
+            );
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use crate::arguments::command;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
+use crate::suggestion;
 use crate::terminal::Terminal;
 
 const EXIT_CODES: &str = "exit-codes";
@@ -10,7 +11,7 @@ const EXIT_CODES: &str = "exit-codes";
 /// Shows help.
 ///
 /// # Errors
-/// The topic is unknown. The error suggests the closest one.
+/// The topic is unknown. The error suggests a similar one, if there is any.
 pub fn run(terminal: &Terminal, topic: Option<&str>) -> Outcome {
     let mut command = command();
     // Makes usage lines say `tim up` rather than `up`.
@@ -34,10 +35,8 @@ pub fn run(terminal: &Terminal, topic: Option<&str>) -> Outcome {
         .map(clap::Command::get_name)
         .chain([EXIT_CODES])
         .collect();
-    let nearest = known.iter().max_by(|left, right| {
-        strsim::jaro_winkler(left, topic).total_cmp(&strsim::jaro_winkler(right, topic))
-    });
-    let hint = nearest.map_or_else(String::new, |nearest| format!("; did you mean {nearest}?"));
+    let nearest = suggestion::subcommand(&command, topic).or(suggestion::nearest(topic, [EXIT_CODES]));
+    let hint = nearest.map_or_else(|| ".".to_owned(), |nearest| format!("; did you mean {nearest}?"));
     Err(Failure::usage(format!(
         "unknown help topic \"{topic}\"{hint} Known: {}",
         known.join(", ")

@@ -353,6 +353,25 @@ fn misspelt_subcommand_or_option_gets_suggestion() {
         verb.starts_with("TIM-L106 unknown subcommand \"stauts\"; did you mean status? try: "),
         "{verb}"
     );
+    for (call, expected) in [
+        (&["start"][..], "\"start\"; did you mean up? "),
+        (
+            &["-n", "chat", "users", "list"],
+            "\"users\"; did you mean accounts? ",
+        ),
+        (&["repartition", "aprove"], "\"aprove\"; did you mean approve? "),
+        (&["repartition", "start"], "unknown subcommand \"start\""),
+        (&["help", "users"], "did you mean accounts? "),
+        (&["--help"], "\nRun a cluster:\n"),
+    ] {
+        let shown = text(&place.run(call));
+        assert!(shown.contains(expected), "{shown}");
+        assert_eq!(
+            shown.contains("did you mean"),
+            expected.contains("did you mean"),
+            "{shown}"
+        );
+    }
     let option = text(&place.run(&["status", "--outptu", "json"]));
     assert!(option.contains("did you mean --output?"), "{option}");
     let topic = text(&place.run(&["help", "exit-code"]));
