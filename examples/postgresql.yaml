@@ -1,6 +1,6 @@
-# A PostgreSQL server with the databases d0 and d1, and the DSN Secrets chat-d0 and chat-d1 for examples/chat.yaml.
+# A PostgreSQL server with the databases d0 and d1, and the DSN Secrets chat-d0 and chat-d1 for examples/own-databases.yaml.
 #
-#   kubectl apply -f examples/postgresql.yaml -f examples/chat.yaml
+#   kubectl apply -f examples/postgresql.yaml -f examples/own-databases.yaml
 #
 # For evaluation only: one server, no backups and a publicly known password.
 ---

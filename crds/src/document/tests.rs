@@ -1,6 +1,6 @@
 use super::*;
 
-const CHAT: &str = include_str!("../../../examples/chat.yaml");
+const CHAT: &str = include_str!("../../../examples/own-databases.yaml");
 
 fn cluster(text: &str) -> TimCluster {
     match read("chat.yaml", text).map(|documents| {

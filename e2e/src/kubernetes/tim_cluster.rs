@@ -39,8 +39,8 @@ impl Cluster {
         }
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` unchanged, and waits for three serving
-    /// nodes.
+    /// Applies `examples/postgresql.yaml` and `examples/own-databases.yaml` unchanged, and waits for three
+    /// serving nodes.
     ///
     /// # Errors
     /// The cluster stalls first.
@@ -50,7 +50,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/chat.yaml` unchanged, without waiting.
+    /// Applies `examples/postgresql.yaml` and `examples/own-databases.yaml` unchanged, without waiting.
     ///
     /// # Errors
     /// The API server refuses.
@@ -59,7 +59,7 @@ impl Cluster {
             .kubectl(&[
                 "apply",
                 "--filename=examples/postgresql.yaml",
-                "--filename=examples/chat.yaml",
+                "--filename=examples/own-databases.yaml",
             ])
             .await?;
         Ok(Self::of(sandbox, "chat"))

@@ -61,7 +61,7 @@ async fn set_dsn(sandbox: &Sandbox, secret: &str, dsn: &str) -> anyhow::Result<(
 #[ignore = "slow"]
 async fn full_missing_secret_is_reported_until_created() -> anyhow::Result<()> {
     Sandbox::run("secret", async |sandbox| {
-        sandbox.apply_file("examples/chat.yaml").await?;
+        sandbox.apply_file("examples/own-databases.yaml").await?;
         let cluster = Cluster::of(sandbox, "chat");
         let condition = cluster
             .until_condition("DatabasesReady", "False", "TIM-S102")
@@ -95,7 +95,7 @@ async fn full_wrong_dsn_is_reported_without_password_until_fixed() -> anyhow::Re
             "postgre://tim:canary-password-7f3a91@postgresql:5432/d1",
         )
         .await?;
-        sandbox.apply_file("examples/chat.yaml").await?;
+        sandbox.apply_file("examples/own-databases.yaml").await?;
         let cluster = Cluster::of(sandbox, "chat");
         let condition = cluster
             .until_condition("DatabasesReady", "False", "TIM-S101")
@@ -245,7 +245,7 @@ async fn full_sqlite_in_a_secret_with_three_replicas_is_refused_by_a_condition()
             )
             .await?;
         }
-        sandbox.apply_file("examples/chat.yaml").await?;
+        sandbox.apply_file("examples/own-databases.yaml").await?;
         let cluster = Cluster::of(sandbox, "chat");
         let condition = cluster
             .until_condition("DatabasesReady", "False", "TIM-C107")

@@ -51,7 +51,7 @@ async fn one_trace_follows_a_message_from_the_senders_node_to_the_confirmation()
         let endpoint = sandbox.surroundings.collector().await?.context("no collector")?;
         sandbox.apply_file("examples/postgresql.yaml").await?;
         let mut object: serde_json::Value = serde_yaml::from_str(&std::fs::read_to_string(
-            tim_e2e::kubernetes::repository_root().join("examples/chat.yaml"),
+            tim_e2e::kubernetes::repository_root().join("examples/own-databases.yaml"),
         )?)?;
         // A unique name, so that its spans can be identified.
         object["metadata"]["name"] = json!("traced");

@@ -54,7 +54,7 @@ pub async fn up(terminal: &Terminal, global: &Global, arguments: &UpArguments) -
         return Ok(Exit::Done);
     }
     let tag = images::provide(terminal, &checkout, &loader).await?;
-    terminal.message("installing PostgreSQL and the operator");
+    terminal.message("installing the operator");
     install(&site, &checkout, &tag, arguments.observability).await?;
     terminal.message(format!("applying {EXAMPLE}"));
     cluster["spec"]["image"] = json!(node_image(&tag));
@@ -179,11 +179,6 @@ async fn install(site: &Site, checkout: &Path, tag: &str, observability: bool) -
         .await?;
     }
     let examples = checkout.join("examples");
-    output(
-        site.kubectl(&["apply", "--filename"])
-            .arg(examples.join("postgresql.yaml")),
-    )
-    .await?;
     let mut values = json!({
         "image": {"registry": "localhost", "tag": tag, "pullPolicy": "Never"},
         "nodeImage": node_image(tag),
@@ -204,11 +199,13 @@ async fn install(site: &Site, checkout: &Path, tag: &str, observability: bool) -
     let mut helm = site.helm(&["upgrade", "--install", "--values=-", RELEASE]);
     output_for(helm.arg(checkout.join(CHART)), &values.to_string()).await?;
     let operator = format!("deployment/{RELEASE}-operator");
-    for workload in [operator.as_str(), "statefulset/postgresql"] {
-        let ready = output(site.kubectl(&["rollout", "status", workload]).arg(site.timeout())).await;
-        let remedy = format!("{} describe pods shows the cause", shown_kubectl(site));
-        ready.map_err(|failure| failure.remedy(remedy))?;
-    }
+    let ready = output(
+        site.kubectl(&["rollout", "status", &operator])
+            .arg(site.timeout()),
+    )
+    .await;
+    let remedy = format!("{} describe pods shows the cause", shown_kubectl(site));
+    ready.map_err(|failure| failure.remedy(remedy))?;
     Ok(())
 }
 

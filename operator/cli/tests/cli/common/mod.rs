@@ -85,7 +85,7 @@ impl Place {
     /// Creates a directory with the example manifest as `chat.yaml`.
     pub(crate) fn with_example() -> Self {
         let place = Self::empty();
-        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/chat.yaml");
+        let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/own-databases.yaml");
         std::fs::copy(example, place.file()).unwrap();
         place
     }
