@@ -576,6 +576,15 @@ groups:
       description: The plan of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} has waited for longer than a weekly maintenance window explains.
       runbook: docs/how-to/alerts.md#timbalancewaiting
 
+  - alert: TimDatabaseRetired
+    expr: max by (k8s_namespace_name, tim_cluster_name, tim_database_name) (max_over_time(tim_operator_database_state{job="tim-operator", tim_operator_database_state="Retired"}[5m]))
+    for: 7d
+    labels: {severity: warning}
+    annotations:
+      summary: A retired database still exists after a week.
+      description: Database {{ $labels.tim_database_name }} of {{ $labels.k8s_namespace_name }}/{{ $labels.tim_cluster_name }} holds no data, and has not been deleted.
+      runbook: docs/how-to/alerts.md#timdatabaseretired
+
   - alert: TimOperatorReconcileErrors
     expr: max by (namespace) (tim_operator_backoff_object_count{job="tim-operator"}) > 0
     for: 15m

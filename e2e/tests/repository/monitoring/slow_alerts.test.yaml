@@ -17,3 +17,20 @@ tests:
     eval_time: 200h
     exp_samples:
     - {labels: '{alertname="TimBalanceWaiting", k8s_namespace_name="n", tim_cluster_name="chat"}', value: 1}
+- name: one retired database stays, and another is deleted after a day
+  interval: 1h
+  input_series:
+  - series: 'tim_operator_database_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="db-3", tim_operator_database_state="Retired"}'
+    values: 1x180
+  - series: 'tim_operator_database_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="db-2", tim_operator_database_state="Retired"}'
+    values: 1x24 stale
+  - series: 'tim_operator_database_state{job="tim-operator", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="db-1", tim_operator_database_state="Serving"}'
+    values: 1x180
+  promql_expr_test:
+  - expr: *waiting
+    eval_time: 167h
+    exp_samples: []
+  - expr: *waiting
+    eval_time: 170h
+    exp_samples:
+    - {labels: '{alertname="TimDatabaseRetired", k8s_namespace_name="n", tim_cluster_name="chat", tim_database_name="db-3"}', value: 1}
