@@ -72,9 +72,10 @@ pub use replica::{
     SettingRegisters, Unsolicited, VersionVector, Write,
 };
 pub use room::{
-    Applied, Invitation, MAX_MANAGERS, MAX_PROFILE_BYTES, MAX_QUIET_RUNS, MAX_WINDOWS, Mandates, QuietRun,
-    QuietRuns, Rank, Room, RoomBody, RoomChange, RoomConfiguration, RoomCreation, RoomMember, RoomMove,
-    RoomMute, RoomOperation, RoomProfile, RoomSettings, Shown, Standing, Window, Windows, concerned,
+    Applied, Declaration, Invitation, MAX_MANAGERS, MAX_PROFILE_BYTES, MAX_QUIET_RUNS, MAX_WINDOWS, Mandates,
+    QuietRun, QuietRuns, Rank, Room, RoomBody, RoomChange, RoomConfiguration, RoomCreation, RoomMember,
+    RoomMove, RoomMute, RoomOperation, RoomProfile, RoomSettings, Shown, Standing, Window, Windows,
+    concerned,
 };
 pub use settled::SettledNotices;
 pub use submission::{Operation, Submission};

@@ -103,10 +103,12 @@ pub enum Feature {
     /// An address's devices record the owner's login that they derive from, and guests their home's last
     /// confirmation.
     DerivedAccess,
-    /// A repartition's hold can begin at a set time.
-    TimedHolds,
+    /// Rooms without a founder that a backend declares, changes and cancels, and that carry their tenant.
+    DeclaredRooms,
     /// Rows are deleted while their range is being copied, and the repartition deletes their copies.
     CopiedDeletions,
+    /// A repartition's hold can begin at a set time.
+    TimedHolds,
 }
 
 impl Feature {
@@ -156,7 +158,9 @@ impl Feature {
             | Self::ConcurrentRepartitions
             | Self::PresenceDigests
             | Self::Partners => FeatureLevel(6),
-            Self::TimedHolds | Self::DerivedAccess | Self::CopiedDeletions => FeatureLevel(7),
+            Self::TimedHolds | Self::DerivedAccess | Self::DeclaredRooms | Self::CopiedDeletions => {
+                FeatureLevel(7)
+            }
         }
     }
 }

@@ -4,6 +4,7 @@
 //! account sees the entries in its [`Windows`]: those stored while it was a member, and notices addressed to
 //! it.
 
+mod declaration;
 mod judge;
 mod mandates;
 mod moderation;
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversation::{MemberRegisters, Operation, Pins, Relation, Submission, Write};
 use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
+pub use declaration::Declaration;
 pub(crate) use judge::{Found, Step, judge};
 pub use mandates::{Invitation, Mandates};
 pub use moderation::{RoomConfiguration, RoomMute, RoomSettings};

@@ -120,7 +120,7 @@ impl Databases {
         Ok(is_complete)
     }
 
-    /// Returns the present tenant of each row that is a room with a founder.
+    /// Returns the present tenant of each row that is a declared room, or one with a founder.
     #[crate::boxed]
     pub async fn tenants_of_rooms(&self, rows: &[Indexed]) -> Result<Vec<Option<Tenant>>, Report> {
         let founder = |row: &Indexed| row.room()?.founder().cloned();
@@ -128,7 +128,10 @@ impl Databases {
         let mut tenants = self.account_tenants(&founders).await?.into_iter();
         Ok(rows
             .iter()
-            .map(|row| founder(row).and_then(|_| tenants.next()?))
+            .map(|row| match founder(row) {
+                Some(_) => tenants.next()?,
+                None => Some(row.room()?.declaration()?.tenant),
+            })
             .collect())
     }
 

@@ -1,8 +1,8 @@
 //! The tenants of accounts and rooms, and the filters that hide suspended relations from every reader of
 //! lists.
 //!
-//! An account's tenant is the domain in its row, and a room's is that of its founder. Only what exists is
-//! cached, so a new account is found at once, and made-up IDs evict nothing.
+//! An account's tenant is the domain in its row, and a room's is that of its founder or its declaration. Only
+//! what exists is cached, so a new account is found at once, and made-up IDs evict nothing.
 
 use super::Databases;
 use super::forward::forward;
@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::conversation::Room;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_core::tenant::Tenant;
@@ -32,13 +33,31 @@ const LOADING_TTL: Duration = Duration::from_secs(10);
 /// A tenant, or `None` for an ID that never existed.
 type Found = Result<Option<Tenant>, Report>;
 
+/// What the tenant of a conversation's other side follows from.
+#[derive(Debug, Clone)]
+enum Owner {
+    /// A room's founder, or the peer of a direct conversation.
+    Account(AccountId),
+    /// The room is declared.
+    Tenant(Tenant),
+}
+
+impl Owner {
+    fn of(room: &Room) -> Option<Self> {
+        match room.declaration() {
+            Some(declaration) => Some(Self::Tenant(declaration.tenant)),
+            None => room.founder().cloned().map(Self::Account),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Tenants {
     is_enabled: bool,
     /// With the time of the next check.
     accounts: ExpiringCache<AccountId, (Tenant, Instant)>,
     /// A founder hands a room over only within its tenant, so a former one will do.
-    founders: ExpiringCache<ConversationId, AccountId>,
+    owners: ExpiringCache<ConversationId, Owner>,
     loading: ExpiringCache<ConversationId, Arc<tokio::sync::Mutex<()>>>,
 }
 
@@ -47,7 +66,7 @@ impl Tenants {
         Self {
             is_enabled,
             accounts: ExpiringCache::new(ACCOUNTS_MAX, ACCOUNT_TTL),
-            founders: ExpiringCache::new(ROOMS_MAX, ROOM_TTL),
+            owners: ExpiringCache::new(ROOMS_MAX, ROOM_TTL),
             loading: ExpiringCache::new(LOADING_MAX, LOADING_TTL),
         }
     }
@@ -104,7 +123,10 @@ impl Databases {
 
     /// Returns a room's tenant if that needs no read.
     pub(crate) fn cached_room_tenant(&self, room: &ConversationId) -> Option<Tenant> {
-        self.cached_tenant(&self.tenants.founders.get(room)?)
+        match self.tenants.owners.get(room)? {
+            Owner::Account(founder) => self.cached_tenant(&founder),
+            Owner::Tenant(tenant) => Some(tenant),
+        }
     }
 
     pub(crate) fn evict_tenant(&self, account: &AccountId) {
@@ -131,11 +153,12 @@ impl Databases {
             .flatten())
     }
 
-    /// Returns the tenant of a room's founder, even with tenants off.
+    /// Returns a room's tenant, even with tenants off.
     #[crate::boxed]
     pub async fn recorded_room_tenant(&self, room: &ConversationId) -> Result<Option<Tenant>, Report> {
-        match self.founder(room).await? {
-            Some(founder) => self.recorded_tenant(&founder).await,
+        match self.owner(room).await? {
+            Some(Owner::Account(founder)) => self.recorded_tenant(&founder).await,
+            Some(Owner::Tenant(tenant)) => Ok(Some(tenant)),
             None => Ok(None),
         }
     }
@@ -163,8 +186,9 @@ impl Databases {
     /// [`Self::is_account_in`] for a room.
     #[crate::boxed]
     pub async fn is_room_in(&self, tenant: &Tenant, room: &ConversationId) -> Result<bool, Report> {
-        match self.founder(room).await? {
-            Some(founder) => self.is_account_in(tenant, &founder).await,
+        match self.owner(room).await? {
+            Some(Owner::Account(founder)) => self.is_account_in(tenant, &founder).await,
+            Some(Owner::Tenant(own)) => Ok(own == *tenant),
             None => Ok(false),
         }
     }
@@ -263,23 +287,29 @@ impl Databases {
         for (_, listed) in entries {
             rooms.extend(matches!(listed.what, Listed::Room(_)).then_some(listed.conversation));
         }
-        let founders = self.find_founders(&rooms).await;
+        let owners = self.find_owners(&rooms).await;
         let mut accounts = Vec::new();
         let mut others = Vec::with_capacity(entries.len());
         for &(owner, listed) in entries {
             let other = match &listed.what {
-                Listed::Direct(peer) => Ok(Some(peer.clone())),
-                Listed::Room(_) => founders.get(&listed.conversation).cloned().unwrap_or(Ok(None)),
+                Listed::Direct(peer) => Ok(Some(Owner::Account(peer.clone()))),
+                Listed::Room(_) => owners.get(&listed.conversation).cloned().unwrap_or(Ok(None)),
             };
             accounts.push(owner.clone());
-            accounts.extend(other.clone().ok().flatten());
+            if let Ok(Some(Owner::Account(account))) = &other {
+                accounts.push(account.clone());
+            }
             others.push(other);
         }
         let tenants = self.find_tenants(&accounts).await;
         let tenant_of = |account: &AccountId| tenants.get(account).cloned().unwrap_or(Ok(None));
         let mut found = Vec::with_capacity(entries.len());
         for (&(owner, _), other) in entries.iter().zip(others) {
-            let other = other.and_then(|other| other.as_ref().map_or(Ok(None), tenant_of));
+            let other = other.and_then(|other| match other {
+                Some(Owner::Account(account)) => tenant_of(&account),
+                Some(Owner::Tenant(tenant)) => Ok(Some(tenant)),
+                None => Ok(None),
+            });
             found.push(tenant_of(owner).and_then(|own| other.map(|other| (own, other))));
         }
         found
@@ -379,26 +409,26 @@ impl Databases {
         found
     }
 
-    async fn founder(&self, room: &ConversationId) -> Result<Option<AccountId>, Report> {
-        if let Some(founder) = self.tenants.founders.get(room) {
-            return Ok(Some(founder));
+    async fn owner(&self, room: &ConversationId) -> Result<Option<Owner>, Report> {
+        if let Some(owner) = self.tenants.owners.get(room) {
+            return Ok(Some(owner));
         }
-        let mut found = self.find_founders(std::slice::from_ref(room)).await;
+        let mut found = self.find_owners(std::slice::from_ref(room)).await;
         found.remove(room).unwrap_or(Ok(None))
     }
 
     /// A room whose founder was deleted without a successor has none.
     #[crate::boxed]
-    async fn find_founders(
+    async fn find_owners(
         &self,
         rooms: &[ConversationId],
-    ) -> HashMap<ConversationId, Result<Option<AccountId>, Report>> {
-        let mut found: HashMap<ConversationId, Result<Option<AccountId>, Report>> = HashMap::new();
+    ) -> HashMap<ConversationId, Result<Option<Owner>, Report>> {
+        let mut found: HashMap<ConversationId, Result<Option<Owner>, Report>> = HashMap::new();
         let mut unread: BTreeMap<DatabaseName, Vec<ConversationId>> = BTreeMap::new();
         for room in rooms {
-            let founder = self.tenants.founders.get(room);
-            let is_cached = founder.is_some();
-            if found.insert(*room, Ok(founder)).is_none() && !is_cached {
+            let owner = self.tenants.owners.get(room);
+            let is_cached = owner.is_some();
+            if found.insert(*room, Ok(owner)).is_none() && !is_cached {
                 unread.entry(self.place(&room.0).0).or_default().push(*room);
             }
         }
@@ -408,17 +438,14 @@ impl Databases {
                 None => self.conversation_states(&rooms).await,
             };
             for (index, room) in rooms.into_iter().enumerate() {
-                let founder = match &read {
-                    Ok(states) => Ok(states[index]
-                        .room
-                        .as_ref()
-                        .and_then(|room| room.founder().cloned())),
+                let owner = match &read {
+                    Ok(states) => Ok(states[index].room.as_deref().and_then(Owner::of)),
                     Err(report) => Err(report.clone()),
                 };
-                if let (Ok(Some(founder)), true) = (&founder, self.has_tenants()) {
-                    self.tenants.founders.insert(room, founder.clone());
+                if let (Ok(Some(owner)), true) = (&owner, self.has_tenants()) {
+                    self.tenants.owners.insert(room, owner.clone());
                 }
-                found.insert(room, founder);
+                found.insert(room, owner);
             }
         }
         found

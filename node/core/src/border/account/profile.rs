@@ -29,6 +29,8 @@ const STAMPS_ID: i16 = i16::MAX;
 /// The number of the Thrift field that hides the account from the people directory. `TimUserBean` lacks it,
 /// so no client reads or overwrites it with a profile.
 const UNLISTED_ID: i16 = i16::MAX - 1;
+/// The number of the Thrift field with a backend's name for the account. `TimUserBean` lacks it too.
+const DECLARED_NAME_ID: i16 = i16::MAX - 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Field<'a> {
@@ -166,6 +168,25 @@ pub fn listing(is_unlisted: bool) -> Vec<u8> {
 pub fn unlisted(stored: &[u8]) -> Vec<u8> {
     let listing = listing(true);
     update(stored, &listing, None).unwrap_or(listing)
+}
+
+/// Returns the name under which a backend has declared the account of a stored profile.
+#[must_use]
+pub fn declared_name(stored: &[u8]) -> Option<String> {
+    let mut fields = RawFields::new(stored);
+    let field = std::iter::from_fn(|| fields.next_field().ok()?)
+        .find(|field| field.id == DECLARED_NAME_ID && field.kind == Kind::Binary)?;
+    thrift::Reader::new(field.value).text().ok().map(str::to_owned)
+}
+
+/// Returns a profile with a [`declared_name`], or `None` if it has no space for that.
+#[must_use]
+pub fn with_declared_name(profile: &[u8], name: &str) -> Option<Vec<u8>> {
+    let mut writer = thrift::Writer::new();
+    writer.field(0, DECLARED_NAME_ID, Kind::Binary);
+    writer.binary(name.as_bytes());
+    writer.stop();
+    update(profile, &writer.into_bytes(), None)
 }
 
 /// Returns a stored profile without the times of its changes, for comparing it or for showing it to another

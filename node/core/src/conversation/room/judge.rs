@@ -1,12 +1,13 @@
 //! The permissions and effects of room operations (`docs/clients/README.md#rooms`).
 
+mod declared;
 mod membership;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    MAX_MANAGERS, MAX_PROFILE_BYTES, Mandates, QuietRuns, Rank, Room, RoomBody, RoomChange,
+    Declaration, MAX_MANAGERS, MAX_PROFILE_BYTES, Mandates, QuietRuns, Rank, Room, RoomBody, RoomChange,
     RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
 };
 use crate::conversation::{EntryKind, Refusal, Submission};
@@ -88,6 +89,8 @@ pub(crate) fn judge(
         RoomOperation::Dismiss => of.dismiss(),
         RoomOperation::Restate if *of.sender == AccountId::system() => Ok(Step::of(EntryKind::Unannounced)),
         RoomOperation::Restate => Err(Refusal::NotAllowed),
+        RoomOperation::Modify if of.is_by_declarer() => of.modify_declared(submission),
+        RoomOperation::Cancel if of.is_by_declarer() => of.cancel_declared(),
         _ if room.is_mirror() => Err(Refusal::NotAllowed),
         RoomOperation::Create => Err(Refusal::NoSuchRoom),
         RoomOperation::Join => of.join(submission.content_hash),
@@ -153,6 +156,8 @@ fn mirror(found: &Found<'_>, made: RoomCreation) -> Result<Step, Refusal> {
     let system = AccountId::system();
     let room = match found.room {
         Some(room) if room.is_mirror() => return Err(Refusal::AlreadyMember),
+        // A declaration neither takes over a room nor revives one.
+        Some(_) if Declaration::claimed_by(&made.profile).is_some() => return Err(Refusal::AlreadyMember),
         Some(_) if found.is_encrypted => return Err(Refusal::FounderOnly),
         Some(room) => Room {
             founder: system,
