@@ -3,7 +3,7 @@
 use super::authenticated::Authenticated;
 use super::callback::Callback;
 use super::features::stores_sign_ons;
-use super::jwt::{Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused};
+use super::jwt::{self, Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused};
 use super::passwords::flags;
 use super::requester::{LoginLimits, Secret};
 use super::sign_on::{Links, Providers, is_reassignable};
@@ -12,12 +12,33 @@ use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_catalogue::protocol::SIGN_ON_REFUSED;
+use tim_catalogue::protocol::{JWT_REFUSED, SIGN_ON_REFUSED};
 use tim_core::device::sign_on;
 use tim_core::id::AccountId;
 use tim_core::proof::Proof;
 use tim_node_runtime::Runtime;
 use tim_wire::{ErrorCode, TimAuth};
+
+/// One text for all cases, so that an issuer learns nothing about the accounts of other tenants.
+const NO_ACCOUNT: &str =
+    "its user has no account that it can log in to; declare one with PUT /accounts/name:NAME";
+
+/// The error for a token that the issuer has signed. Its holder can read its claims anyway.
+fn explained(reason: &str) -> Error {
+    Error::refused(
+        ErrorCode::Token,
+        &JWT_REFUSED,
+        format!("the token is refused: {reason}"),
+    )
+}
+
+/// A password in the same login still counts after a refused token.
+fn unless_password(auth: &TimAuth, error: Error) -> Result<Option<Authenticated>, Error> {
+    match auth.pwd.as_deref() {
+        None | Some("") => Err(error),
+        Some(_) => Ok(None),
+    }
+}
 
 /// Decides which account a JWT opens.
 #[derive(Debug)]
@@ -50,34 +71,36 @@ impl JwtLogins {
                 ));
             }
             // No guess: many clients behind one address resend expired tokens when a node restarts.
-            Err(Denied::Expired | Denied::LacksClaim) => return Ok(None),
+            Err(Denied::Expired) => return unless_password(auth, explained(jwt::EXPIRED)),
+            Err(Denied::LacksClaim) => return unless_password(auth, explained(jwt::LACKS_CLAIM)),
+            Err(Denied::Claim(check)) => {
+                self.limits.count_failed_login(requester, Secret::Token);
+                return unless_password(auth, explained(check));
+            }
             Err(Denied::Unverified(key, claim)) => {
                 let detail = format!("{key} of the JWT section needs a verified claim, but {claim}");
                 self.providers
                     .refusals
                     .warn(&Report::new(&SIGN_ON_REFUSED, detail.clone()));
-                // As with an expired token, a password in the same login still counts.
-                if auth.pwd.as_ref().is_some_and(|password| !password.is_empty()) {
-                    return Ok(None);
-                }
-                return Err(Error::refused(ErrorCode::Token, &SIGN_ON_REFUSED, detail));
+                return unless_password(auth, Error::refused(ErrorCode::Token, &SIGN_ON_REFUSED, detail));
             }
             Err(Denied::Wrong) => {
                 self.limits.count_failed_login(requester, Secret::Token);
                 return Ok(None);
             }
         };
-        let wrong = || {
+        let wrong = |reason: &str| {
             self.limits.count_failed_login(requester, Secret::Token);
-            Error::WrongToken
+            explained(reason)
         };
-        let name = identity.account(&self.runtime.ids, auth).ok_or_else(wrong)?;
+        let name = identity.account(&self.runtime.ids, auth);
+        let name = name.ok_or_else(|| wrong("the login names another user than the token"))?;
         let domain = identity.domain.as_deref().unwrap_or_default();
         // Names in different domains can have the same ID, so the account's own tenant counts too.
         if !self.issuers.serves(tokens, domain)
             || !self.issuer_accounts.is_served_by(tokens, &name.id, false).await?
         {
-            return Err(wrong());
+            return Err(wrong(NO_ACCOUNT));
         }
         if !self.callback.agrees_to_jwt((auth, &identity), requester).await? {
             return Err(Error::RejectedByCallback);
@@ -85,9 +108,12 @@ impl JwtLogins {
         let account = self
             .account_of_jwt(tokens, &claims, &identity, name)
             .await?
-            .ok_or_else(wrong)?;
+            .ok_or_else(|| wrong(NO_ACCOUNT))?;
         if self.is_jwt_revoked(tokens, &claims, &account).await? {
-            return Ok(None);
+            return unless_password(
+                auth,
+                explained("it was issued before the account's access was last revoked"),
+            );
         }
         Ok(Some(Authenticated {
             domain: identity.domain,

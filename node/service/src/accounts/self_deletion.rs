@@ -87,6 +87,7 @@ impl Accounts {
             }
             Err(
                 jwt::Denied::Wrong
+                | jwt::Denied::Claim(_)
                 | jwt::Denied::Expired
                 | jwt::Denied::LacksClaim
                 | jwt::Denied::Unverified(..),

@@ -513,6 +513,16 @@ causes! {
         severity: Stays,
     }
 
+    JWT_REFUSED = "TIM-P161" {
+        name: "wrong_token",
+        reason: "JwtRefused",
+        what: "The JSON Web Token is refused.",
+        why: "Its signature is valid, but it has expired, a claim does not match accounts.jwt, or its user has no usable account. The message names the check. A token with an invalid signature gets 4115 without a reason.",
+        meaning: "The client is not logged in.",
+        remedy: "get a new token from the application's backend; if that fails too, correct the claim or the setting that the message names",
+        severity: Stays,
+    }
+
     NOT_FOR_BOTS = "TIM-P170" {
         name: "not_for_bots",
         reason: "NotForBots",

@@ -90,7 +90,7 @@ pub static ALL: &[WireCode] = &[
     WireCode {
         code: 4115,
         name: "TOKEN",
-        meaning: "The login token is unknown, expired or revoked, or it was used and its session cannot be resumed.",
+        meaning: "The login token is unknown, expired or revoked, or it was used and its session cannot be resumed. A JSON Web Token is malformed, has an invalid signature, or is refused with TIM-P161.",
     },
     WireCode {
         code: 4116,

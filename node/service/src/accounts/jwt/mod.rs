@@ -24,6 +24,7 @@ use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
 use verify::Refusal;
 pub use verify::name_in_token;
+pub(super) use verify::{EXPIRED, LACKS_CLAIM};
 
 /// The member of `events` that makes a token a logout token.
 pub(crate) const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
@@ -35,8 +36,10 @@ const KEYS_BYTES_MAX: usize = 256 << 10;
 /// Why a token was not accepted.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Denied {
-    /// Its signature, issuer, audience or another claim is wrong.
+    /// It is malformed, or not known to be signed by the issuer for this audience.
     Wrong,
+    /// The issuer has signed it, but this check of its claims has failed.
+    Claim(&'static str),
     /// The issuer has signed it, but it has expired.
     Expired,
     /// The issuer has signed it, but its user lacks a required claim.
@@ -130,7 +133,8 @@ impl Tokens {
         };
         let (mut identity, claims) = match verify::identity(&config, &keys, &header, token, now) {
             Ok(verified) => verified,
-            Err(Refusal::Check(reason)) => return Err(wrong(reason)),
+            Err(Refusal::Check(verify::UNSIGNED)) => return Err(wrong(verify::UNSIGNED)),
+            Err(Refusal::Check(reason)) => return Err(wrong_claim(reason)),
             Err(Refusal::Unverified(key, claim)) => return Err(Denied::Unverified(key, claim)),
         };
         if let Some(tenant) = self.tenant.as_ref().filter(|tenant| !tenant.as_str().is_empty()) {
@@ -242,10 +246,16 @@ impl Tokens {
 /// Logs the failed check for the administrator. The client learns only that the token is invalid.
 fn wrong(reason: &'static str) -> Denied {
     refused(reason);
+    Denied::Wrong
+}
+
+/// Logs the failed check of a token that the issuer has signed.
+fn wrong_claim(reason: &'static str) -> Denied {
+    refused(reason);
     match reason {
-        verify::EXPIRED => Denied::Expired,
-        verify::LACKS_CLAIM => Denied::LacksClaim,
-        _ => Denied::Wrong,
+        EXPIRED => Denied::Expired,
+        LACKS_CLAIM => Denied::LacksClaim,
+        _ => Denied::Claim(reason),
     }
 }
 

@@ -8,8 +8,10 @@ use jsonwebtoken::{Algorithm, Validation};
 use serde_json::{Map, Value};
 use tim_config::{JsonWebTokens, JwtAlgorithm};
 
-pub(super) const EXPIRED: &str = "exp is missing or in the past";
-pub(super) const LACKS_CLAIM: &str = "a claim of accounts.jwt.required_claims has none of its values";
+pub(in crate::accounts) const EXPIRED: &str = "exp is missing or in the past";
+pub(in crate::accounts) const LACKS_CLAIM: &str =
+    "a claim of accounts.jwt.required_claims has none of its values";
+pub(super) const UNSIGNED: &str = "the signature does not match any issuer key with this kid and algorithm";
 const NO_NAME: &str =
     "the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer";
 const NO_DOMAIN: &str =
@@ -116,7 +118,7 @@ pub(super) fn signed_claims(keys: &Known, header: &Header, token: &str) -> Resul
         let token = jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature);
         token.ok().map(|token| Claims::of_signed_token(token.claims))
     });
-    claims.ok_or("the signature does not match any issuer key with this kid and algorithm")
+    claims.ok_or(UNSIGNED)
 }
 
 /// Verifies the signature and then the claims, and returns the user with them. `now` is in Unix seconds.
