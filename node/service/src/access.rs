@@ -3,6 +3,7 @@
 pub(crate) mod addresses;
 mod direct;
 mod erasure;
+mod reach;
 mod rooms;
 mod tenants;
 
@@ -30,6 +31,7 @@ pub(crate) enum Pace {
 pub struct AccessControl {
     runtime: Arc<Runtime>,
     accounts: Arc<Accounts>,
+    shared_rooms: reach::SharedRooms,
 }
 
 impl AccessControl {
@@ -37,6 +39,7 @@ impl AccessControl {
         Self {
             runtime: Arc::clone(runtime),
             accounts: Arc::clone(accounts),
+            shared_rooms: reach::shared_rooms(),
         }
     }
 

@@ -76,7 +76,12 @@ impl Presence {
         for account in &accounts {
             self.access.check_pair(&from.account, account)?;
         }
-        let are_all_known = !self.access.has_tenants() || self.keep_known(from, &mut accounts).await?;
+        let mut are_all_known = !self.access.has_tenants() || self.keep_known(from, &mut accounts).await?;
+        if self.access.limits_reach_of(from) {
+            let count = accounts.len();
+            accounts = self.access.known_accounts(&from.account, accounts).await?;
+            are_all_known &= accounts.len() == count;
+        }
         // Like a blocked sender's, an address's presence skips non-friends without an error.
         // So does a large one.
         if self.addresses.address_of(&from.account).is_some()

@@ -78,6 +78,7 @@ mod administration {
     mod bot_accounts;
     mod bots;
     mod bulk_import;
+    mod declarations;
     mod reports;
     mod route_scope;
     mod send_hook;

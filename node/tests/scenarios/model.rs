@@ -30,6 +30,7 @@ mod partition;
 mod people;
 mod permissions;
 mod promises;
+mod reach;
 mod reads;
 mod regressions;
 mod reports;

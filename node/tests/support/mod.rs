@@ -17,6 +17,7 @@
 pub mod administered;
 pub mod attachments;
 pub mod authority;
+pub mod backend;
 pub mod caches;
 pub mod collector;
 pub mod databases;

@@ -1,11 +1,12 @@
 //! The extractor for routes that act as the account in their path.
 
 use super::caller::path_params;
+use super::names::ResolvedPath;
 use super::{
     Admin, AdminState, Bots, Caller, Confinement, Interface, Needs, Observed, Scope, address, started,
 };
 use crate::problem::Problem;
-use axum::extract::{FromRequestParts, RawPathParams};
+use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use std::net::IpAddr;
@@ -29,25 +30,18 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
-        let params = RawPathParams::from_request_parts(parts, state).await.ok();
-        let named = params.iter().flatten().find(|(key, _)| *key == "account");
-        let account = named
-            .map(|(_, account)| tim_address::to_account(account))
-            .transpose();
-        let account = account.map_err(|error| Problem::field("account", &error.to_string()));
+        let as_given = account_in_path(parts).await;
         let Some(token) = state.access.bot_credential(&parts.headers) else {
             let caller = Caller::<N>::from_request_parts(parts, state).await?;
-            let account = account?.and_then(|account| AccountId::new(account).ok());
+            // The caller has replaced a name in the path.
+            let account = account_in_path(parts).await?;
             let account = account.ok_or_else(|| Problem::field("account", "invalid account ID"))?;
             let principal = caller.confine(Principal::administered(account, None));
             return Ok(Self { caller, principal });
         };
         let service = started(state)?;
         let from = address(parts)?;
-        let account = account
-            .ok()
-            .flatten()
-            .and_then(|account| AccountId::new(account).ok());
+        let account = as_given.ok().flatten();
         let principal = admit_bot(&service, (token, from), account, Scope::of(parts).bots).await;
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())
@@ -64,6 +58,20 @@ impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
         let caller = Caller::bot(service, tenant);
         Ok(Self { caller, principal })
     }
+}
+
+/// Returns `{account}`, or `None` if it is no valid ID.
+async fn account_in_path(parts: &mut Parts) -> Result<Option<AccountId>, Problem> {
+    let params = match parts.extensions.get::<ResolvedPath>().cloned() {
+        Some(ResolvedPath(params)) => params,
+        None => path_params(parts).await.unwrap_or_default(),
+    };
+    let Some((_, text)) = params.iter().find(|(key, _)| key == "account") else {
+        return Ok(None);
+    };
+    let text =
+        tim_address::to_account(text).map_err(|error| Problem::field("account", &error.to_string()))?;
+    Ok(AccountId::new(text).ok())
 }
 
 pub(super) fn not_for_bots() -> Problem {

@@ -1,6 +1,7 @@
 //! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its
 //! calls.
 
+use super::names::{Names, ResolvedPath};
 use super::{Concerned, Confinement, Interface, Observed, Scope, Tenants};
 use crate::access::AdminState;
 use crate::problem::Problem;
@@ -71,11 +72,25 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
         let known = state.access.by_bearer(&service, &parts.headers, from).await;
         let (name, role, tenant) = known.inspect_err(|problem| refused(None, problem))?;
         is_enough::<N>(&name, role).inspect_err(|problem| refused(Some(&name), problem))?;
+        let scope = Scope::of(parts).tenants;
+        let path = path_params(parts).await;
+        if tenant.is_some() && (scope == Tenants::NoTenants || path.is_none()) {
+            let problem = not_for_tenants();
+            refused(Some(&name), &problem);
+            return Err(problem);
+        }
+        // The handler resolves the path of its own namespace, and reports one that is not UTF-8.
+        let mut path = path
+            .filter(|_| scope != Tenants::OwnNamespace)
+            .unwrap_or_default();
+        let names = Names::new(&service, tenant.as_ref(), parts)?;
+        if names.resolve_params(&mut path).await? {
+            parts.extensions.insert(ResolvedPath(path.clone()));
+        }
+        parts.extensions.insert(names);
         if let Some(tenant) = &tenant {
-            let named = named_by_tenant(parts).await;
-            let named = named.inspect_err(|problem| refused(Some(&name), problem))?;
             let confinement = Confinement::new(&service, tenant);
-            confinement.check_all(&named).await?;
+            confinement.check_all(&path).await?;
             parts.extensions.insert(confinement);
         }
         Ok(Self {
@@ -89,21 +104,9 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
     }
 }
 
-/// Returns the path parameters that must be within a token's tenant, or refuses the route.
-async fn named_by_tenant(parts: &mut Parts) -> Result<Vec<(String, String)>, Problem> {
-    match (Scope::of(parts).tenants, path_params(parts).await) {
-        (Tenants::OwnTenant, Some(params)) => Ok(params),
-        (Tenants::OwnNamespace, Some(_)) => Ok(Vec::new()),
-        (Tenants::NoTenants, _) | (_, None) => {
-            let observed =
-                "this route is not open to the token of a tenant; docs/how-to/tenants.md lists its routes";
-            Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                &causes::OUTSIDE_TENANT,
-                observed,
-            ))
-        }
-    }
+fn not_for_tenants() -> Problem {
+    let observed = "this route is not open to the token of a tenant; docs/how-to/tenants.md lists its routes";
+    Problem::new(StatusCode::FORBIDDEN, &causes::OUTSIDE_TENANT, observed)
 }
 
 /// Returns the names and decoded values of the path parameters, or `None` if one is not UTF-8.
@@ -326,8 +329,9 @@ fn observe<'a, T: 'a>(
     work: Call<'a, T>,
 ) -> Call<'a, T> {
     Box::pin(async move {
-        let observed = Observed::begin(interface, operation);
+        let mut observed = Observed::begin(interface, operation);
         let outcome = watch(service, operation, work).await;
+        observed.note_server_error(server_error(&outcome));
         observed.end(service, outcome.as_ref().err().map(Problem::name));
         count(service, outcome.as_ref().err());
         outcome
@@ -366,8 +370,14 @@ async fn audit<T: Send + 'static>(
             Ok(made) => (name_it(concerned, made), None),
             Err(problem) => (concerned, Some(problem.name())),
         };
+        let server_error = server_error(&outcome);
         let respond: Respond = Box::new(move || drop(sender.send(outcome)));
-        (concerned, cause, respond)
+        Audited {
+            concerned,
+            cause,
+            server_error,
+            respond,
+        }
     });
     let observed = Observed::begin(interface, operation);
     spawn_audited(service, caller, (operation, observed), audited);
@@ -386,17 +396,37 @@ async fn audit<T: Send + 'static>(
 /// Hands a change's result to its caller.
 type Respond = Box<dyn FnOnce() + Send>;
 
+/// A change that has ended.
+struct Audited {
+    concerned: Concerned,
+    /// Set if it was rejected.
+    cause: Option<&'static str>,
+    server_error: Option<&'static str>,
+    respond: Respond,
+}
+
+fn server_error<T>(outcome: &Result<T, Problem>) -> Option<&'static str> {
+    let problem = outcome.as_ref().err()?;
+    problem.is_server_error().then(|| problem.name())
+}
+
 /// Runs a change to its end, logs it and responds. Not generic, so that Tokio's task code is compiled once.
 fn spawn_audited(
     service: &Arc<Service>,
     caller: &str,
-    (operation, observed): (&'static str, Observed),
-    work: BoxFuture<'static, (Concerned, Option<&'static str>, Respond)>,
+    (operation, mut observed): (&'static str, Observed),
+    work: BoxFuture<'static, Audited>,
 ) {
     let service = Arc::clone(service);
     let caller = caller.to_owned();
     tokio::spawn(async move {
-        let (concerned, cause, respond) = work.await;
+        let Audited {
+            concerned,
+            cause,
+            server_error,
+            respond,
+        } = work.await;
+        observed.note_server_error(server_error);
         observed.end(&service, cause);
         concerned.log(&caller, operation, cause.unwrap_or("done"));
         respond();

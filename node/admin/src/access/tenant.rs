@@ -62,11 +62,7 @@ impl Confinement {
     pub(super) async fn check_all(&self, values: &[(String, String)]) -> Result<(), Problem> {
         for (name, text) in values {
             if name == DOMAIN && text != self.tenant.as_str() {
-                let observed = format!(
-                    "domain: this token belongs to the tenant {:?}",
-                    self.tenant.as_str()
-                );
-                return Err(Problem::new(StatusCode::FORBIDDEN, &OUTSIDE_TENANT, observed));
+                return Err(outside(&self.tenant));
             }
             if let Some(named) = self.parse(name, text)
                 && !self.service.access.is_within(&self.tenant, &named).await?
@@ -91,6 +87,12 @@ impl Confinement {
             .ok()
             .map(Chat::Room)
     }
+}
+
+/// The error for a request that names another domain than its token's.
+pub(super) fn outside(tenant: &Tenant) -> Problem {
+    let observed = format!("domain: this token belongs to the tenant {:?}", tenant.as_str());
+    Problem::new(StatusCode::FORBIDDEN, &OUTSIDE_TENANT, observed)
 }
 
 /// Returns each string of a body and of its arrays, with the name of its field.

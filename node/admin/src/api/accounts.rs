@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
+use super::idempotency::IdempotencyKey;
 use super::lists::{self, AccountPage, NameOrPage};
 use crate::access::{Actor, Admin, Caller, Operate, Read};
 use crate::operations;
@@ -11,6 +12,7 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tim_node_service::Error;
 use tim_wire::TimUserBean;
 use tim_wire::extension::profile::{DEACTIVATED, HANDLE, NAME_LOCKED};
 use utoipa::ToSchema;
@@ -160,11 +162,14 @@ impl From<TimUserBean> for Profile {
     }
 }
 
-/// Creates an account.
-#[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", request_body = Registration,
+/// Creates an account with a password.
+///
+/// With `Idempotency-Key`, an existing account with this name and password is returned like a new one.
+#[utoipa::path(post, path = "/api/v1/accounts", tag = "accounts", request_body = Registration, params(IdempotencyKey),
     operation_id = "registerAccount", responses((status = 201, description = "The ID of the new account.", body = Account), OrProblem))]
 pub(super) async fn register(
     caller: Caller<Admin>,
+    IdempotencyKey(key): IdempotencyKey,
     Body(given): Body<Registration>,
 ) -> Result<(StatusCode, Json<Account>), Problem> {
     let service = Arc::clone(&caller.service);
@@ -180,7 +185,15 @@ pub(super) async fn register(
             &format!("longer than {DISPLAY_NAME_BYTES_MAX} bytes"),
         ));
     }
-    let work = async move { Ok(service.accounts.create_named(&auth, display_name).await?) };
+    let work = async move {
+        match service.accounts.create_named(&auth, display_name).await {
+            Err(Error::AccountExists) if key.is_some() => {
+                let earlier = operations::owner(&service, &auth).await?;
+                Ok(earlier.ok_or(Error::AccountExists)?.account)
+            }
+            created => Ok(created?),
+        }
+    };
     let account = caller.change("register_account", id.as_ref(), work).await?;
     let account = account.as_str().to_owned();
     Ok((StatusCode::CREATED, Json(Account { account })))

@@ -1,6 +1,9 @@
 //! Extractors for paths, query parameters and bodies. An unknown parameter or field is rejected, with the
-//! most similar name as a hint. The values of a caller that has a tenant pass its [`Confinement`].
+//! most similar name as a hint. An administrator's [`Names`] become IDs, and the values of a caller that has
+//! a tenant then pass its [`Confinement`].
 
+use crate::access::names::{Names, ResolvedPath, WANTS_NAMES};
+use crate::access::tenant::DOMAIN;
 use crate::access::{AdminState, Confinement};
 use crate::limits;
 use crate::problem::{self, Problem};
@@ -56,13 +59,16 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Body<T> {
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
         let confinement = request.extensions().get::<Confinement>().cloned();
+        let names = request.extensions().get::<Names>().cloned();
         let bytes = limits::body(request.into_body(), state).await?;
-        let Some(confinement) = confinement else {
-            return read(&bytes).map(Self);
-        };
         let mut body = members::<T>(&bytes)?;
-        let has_domain = has_domain(T::schema());
-        confinement.apply_to_body(&mut body, has_domain).await?;
+        if let Some(names) = names {
+            names.resolve_body(&mut body).await?;
+        }
+        if let Some(confinement) = confinement {
+            let has_domain = has_domain(T::schema());
+            confinement.apply_to_body(&mut body, has_domain).await?;
+        }
         from_members(body).map(Self)
     }
 }
@@ -71,13 +77,18 @@ impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> fo
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
-        let query = parts.uri.query().unwrap_or_default();
-        let Some(confinement) = parts.extensions.get::<Confinement>().cloned() else {
-            return params(query).map(Self);
-        };
-        let mut given = pairs::<T>(query)?;
+        let mut given = pairs(parts.uri.query().unwrap_or_default())?;
         let has_domain = has_domain(T::schema());
-        confinement.apply_to_params(&mut given, has_domain).await?;
+        if let Some(names) = parts.extensions.get::<Names>().cloned() {
+            names.resolve_params(&mut given).await?;
+            let is_for_names =
+                |name: &str| name == WANTS_NAMES || (name == DOMAIN && !has_domain && names.are_used());
+            given.retain(|(name, _)| !is_for_names(name));
+        }
+        check_pairs::<T>(&given)?;
+        if let Some(confinement) = parts.extensions.get::<Confinement>().cloned() {
+            confinement.apply_to_params(&mut given, has_domain).await?;
+        }
         from_pairs(given).map(Self)
     }
 }
@@ -100,6 +111,14 @@ impl<T: DeserializeOwned + Send> FromRequestParts<AdminState> for Path<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
+        if let Some(ResolvedPath(params)) = parts.extensions.get::<ResolvedPath>() {
+            let values = match params.as_slice() {
+                [(_, only)] => Value::from(only.as_str()),
+                several => several.iter().map(|(_, value)| value.as_str()).collect(),
+            };
+            let path = serde_json::from_value(values).map(Self);
+            return path.map_err(|error| invalid(&format!("invalid path: {error}")));
+        }
         let path = extract::Path::from_request_parts(parts, state).await;
         path.map(|extract::Path(values)| Self(values))
             .map_err(|rejection| unreadable(&rejection))
@@ -149,6 +168,13 @@ pub fn read<T: DeserializeOwned + PartialSchema>(bytes: &[u8]) -> Result<T, Prob
     from_members(members::<T>(bytes)?)
 }
 
+/// Reads an object within a body, and checks its field names too.
+pub(super) fn nested<T: DeserializeOwned + PartialSchema>(members: Map<String, Value>) -> Result<T, Problem> {
+    let names: Vec<&str> = members.keys().map(String::as_str).collect();
+    check_names(T::schema(), &names)?;
+    from_members(members)
+}
+
 fn members<T: PartialSchema>(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
     let value: Value =
         tim_wire::read_json(bytes).map_err(|error| invalid(&format!("the body is not JSON: {error}")))?;
@@ -165,17 +191,18 @@ fn from_members<T: DeserializeOwned>(members: Map<String, Value>) -> Result<T, P
 }
 
 pub fn params<T: DeserializeOwned + PartialSchema>(query: &str) -> Result<T, Problem> {
-    from_pairs(pairs::<T>(query)?)
+    let pairs = pairs(query)?;
+    check_pairs::<T>(&pairs)?;
+    from_pairs(pairs)
 }
 
-fn pairs<T: PartialSchema>(query: &str) -> Result<Vec<(String, String)>, Problem> {
-    let pairs: Vec<(String, String)> = serde_urlencoded::from_str(query)
-        .map_err(|error| invalid(&format!("invalid query parameters: {error}")))?;
-    check_names(
-        T::schema(),
-        &Vec::from_iter(pairs.iter().map(|(name, _)| name.as_str())),
-    )?;
-    Ok(pairs)
+fn pairs(query: &str) -> Result<Vec<(String, String)>, Problem> {
+    serde_urlencoded::from_str(query).map_err(|error| invalid(&format!("invalid query parameters: {error}")))
+}
+
+fn check_pairs<T: PartialSchema>(pairs: &[(String, String)]) -> Result<(), Problem> {
+    let names: Vec<&str> = pairs.iter().map(|(name, _)| name.as_str()).collect();
+    check_names(T::schema(), &names)
 }
 
 fn from_pairs<T: DeserializeOwned>(pairs: Vec<(String, String)>) -> Result<T, Problem> {

@@ -160,6 +160,7 @@ pub(super) async fn of_accounts(
     Path((_, peer)): Path<(String, String)>,
     Params(part): Params<Part>,
 ) -> Result<Json<History>, Problem> {
+    let is_bot = !principal.is_administered();
     let account = principal.account;
     let concerned = Concerned::from(&account).account(&peer);
     let peer = operations::account("peer", &peer)?;
@@ -172,6 +173,15 @@ pub(super) async fn of_accounts(
         // Distinguish a misspelt ID from an empty history.
         if messages.is_empty() {
             service.accounts.require(&peer).await?;
+            if is_bot
+                && service
+                    .access
+                    .accounts_for(&account, vec![peer])
+                    .await?
+                    .is_empty()
+            {
+                return Err(Problem::no_such_account());
+            }
         }
         Ok(messages)
     };

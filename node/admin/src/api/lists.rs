@@ -39,7 +39,7 @@ pub(super) struct PageQuery {
 #[derive(Deserialize, ToSchema, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct NameOrPage {
-    /// The login name of an account, or the name that an import has given a room.
+    /// The login name of an account, or the name of a declared or imported room.
     name: Option<String>,
     /// The tenant; empty for the default one. A list without it has all tenants.
     domain: Option<String>,
@@ -52,7 +52,7 @@ pub(super) struct NameOrPage {
     after: Option<String>,
 }
 
-/// An account in a list. Login names are not stored.
+/// An account in a list. Login names are not stored, except for declared accounts.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct AccountItem {
@@ -284,7 +284,7 @@ async fn named_room(
         .map(|room| RoomItem::new(&room, tenant.as_ref())))
 }
 
-/// Lists rooms or, with `name`, finds the room that an import has named.
+/// Lists rooms or, with `name`, finds a declared or imported room.
 #[utoipa::path(get, path = "/api/v1/rooms", tag = "rooms", operation_id = "listAllRooms", params(NameOrPage),
     responses((status = 200, description = "One page.", body = RoomPage), OrProblem))]
 pub(super) async fn rooms(

@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
+use super::idempotency::IdempotencyKey;
 use crate::access::{Admin, Caller, Concerned, Operate};
 use crate::operations;
 use crate::problem::Problem;
@@ -105,12 +106,14 @@ fn untold((account, problem): (AccountId, Problem)) -> Untold {
 ///
 /// Devices receive it immediately, or when they next connect. It does not appear in message history.
 #[utoipa::path(post, path = "/api/v1/system-messages", tag = "messages",
-    operation_id = "sendSystemMessage", request_body = SystemMessage,
+    operation_id = "sendSystemMessage", request_body = SystemMessage, params(IdempotencyKey),
     responses((status = 200, description = "The number of successful recipients, and any failures.", body = ToldAccounts), OrProblem))]
 pub(super) async fn tell(
     caller: Caller<Operate>,
-    Body(given): Body<SystemMessage>,
+    key: IdempotencyKey,
+    Body(mut given): Body<SystemMessage>,
 ) -> Result<Json<ToldAccounts>, Problem> {
+    given.id = given.id.or_else(|| key.message_id());
     let accounts = operations::targets("accounts", &given.accounts)?;
     let count = accounts.len();
     let message = given.message()?;

@@ -21,12 +21,17 @@ mod cluster;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod conversations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod declarations;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod deletions;
+mod described_names;
 mod devices;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod federation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod idempotency;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod identities;
 pub(crate) mod import;
@@ -68,6 +73,8 @@ mod tenant_data;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 pub(crate) mod tenants;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod unread;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod virtual_rooms;
 
 pub(super) use route::PREFIX;
@@ -97,8 +104,26 @@ use utoipa::{IntoResponses, Modify, OpenApi};
          with at least the role in its security requirement. From lowest to highest, the roles are \
          read, operate and admin. The role bot is any bot credential of the account in the path, and \
          botAccount that of a bot account. Both may write me for their account. A token with a \
-                       tenant reaches only the accounts and rooms of that tenant.",
+                       tenant reaches only the accounts and rooms of that tenant. In place of the ID of an account \
+         or a room, an administrator can write name:NAME, in paths, parameters and bodies.",
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
+    ),
+    tags(
+        (name = "accounts", description = "Users and bots, with their profiles, credentials and devices."),
+        (name = "rooms", description = "Rooms, their members and invitations."),
+        (name = "messages", description = "Sending, editing and pinning messages, and system messages."),
+        (name = "history", description = "Reading and searching messages."),
+        (name = "conversations", description = "An account's conversation list, unread counts and receipts."),
+        (name = "attachments", description = "Uploading, sending and downloading files."),
+        (name = "rosters", description = "An account's friends, blocked accounts and rooms."),
+        (name = "moderation", description = "Deleting messages, muting members and closing rooms."),
+        (name = "reports", description = "Users' reports of abuse."),
+        (name = "blocks", description = "Blocking an account from logging in."),
+        (name = "sessions", description = "Listing and ending sessions."),
+        (name = "virtual rooms", description = "Channels whose frames are relayed and not stored."),
+        (name = "import", description = "Bulk import of accounts, rooms and history."),
+        (name = "tenants", description = "A tenant's size, export and erasure."),
+        (name = "cluster", description = "The cluster's state, traffic and recovery."),
     ),
     components(schemas(problem::Document)),
     modifiers(&Token),
@@ -138,9 +163,10 @@ pub fn document() -> String {
     for route in routes() {
         route.describe_access(&mut api.paths);
     }
-    let text = api.to_pretty_json();
     // Serialising plain data cannot fail.
-    text.map_or_else(|error| error.to_string(), |text| text + "\n")
+    let mut document = serde_json::to_value(api).unwrap_or_default();
+    described_names::describe(&mut document);
+    format!("{document:#}\n")
 }
 
 /// The routes below `/api/v1`.

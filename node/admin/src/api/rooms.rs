@@ -4,6 +4,7 @@
 use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
+use super::idempotency::IdempotencyKey;
 use crate::access::{Actor, Caller, Concerned, Operate, Read};
 use crate::operations::rooms::{self, About};
 use crate::problem::Problem;
@@ -44,7 +45,8 @@ pub(super) struct RoomId {
 pub(super) struct Room {
     /// Room ID.
     room: String,
-    /// Account ID of the owner. Omitted if membership comes from `accounts.database`.
+    /// Account ID of the owner. Omitted for a declared room, and if membership comes from
+    /// `accounts.database`.
     #[serde(skip_serializing_if = "Option::is_none")]
     founder: Option<String>,
     /// Accounts that can admit and ban members.
@@ -172,11 +174,12 @@ impl RoomChange {
     }
 }
 
-/// Creates a room.
-#[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", request_body = NewRoom,
+/// Creates a room with a founder. It is open unless `private` is set.
+#[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", request_body = NewRoom, params(IdempotencyKey),
     operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
+    IdempotencyKey(key): IdempotencyKey,
     Body(given): Body<NewRoom>,
 ) -> Result<(StatusCode, Json<RoomId>), Problem> {
     if given.topic.is_empty() {
@@ -185,7 +188,16 @@ pub(super) async fn create(
     let founder = rooms::actor("founder", &given.founder, given.domain)?;
     let account = founder.account.clone();
     let private = given.private.unwrap_or_default();
-    let work = rooms::create(Arc::clone(&caller.service), founder, given.topic, private);
+    let service = Arc::clone(&caller.service);
+    let work = async move {
+        let Some(key) = key else {
+            return rooms::create(service, founder, given.topic, private).await;
+        };
+        let send_path = &service.send_path;
+        Ok(send_path
+            .create_room_once(&founder, &key, given.topic, private)
+            .await?)
+    };
     let made = caller.make("create_room", &account, work, |concerned, room| {
         concerned.room(room.as_str())
     });
@@ -312,7 +324,8 @@ pub(super) async fn banned(
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.
 ///
 /// A private room needs the `admin` role. With `rooms.invitations_need_consent`, an account that is not a
-/// friend of `by` is only invited; `acceptInvitation` makes it a member.
+/// friend of `by` is only invited; `acceptInvitation` makes it a member. In a declared room, the account
+/// always becomes a member.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
     operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is a member, or invited."), OrProblem))]

@@ -1,5 +1,6 @@
 //! One route of the admin API.
 
+use crate::access::names::NamesWanted;
 use crate::access::{Actor, AdminState, Bots, Caller, Needs, Scope, started};
 use crate::problem::Problem;
 use axum::extract::{Request, State};
@@ -118,8 +119,11 @@ type AnyHandler = Arc<dyn Fn(Request, AdminState) -> BoxFuture<'static, Response
 fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> {
     on(
         filter,
-        move |State(state): State<AdminState>, request: Request| {
-            watch(&state.clone(), handler(request, state))
+        move |State(state): State<AdminState>, mut request: Request| {
+            let names = NamesWanted::default();
+            request.extensions_mut().insert(names.clone());
+            let call = handler(request, state.clone());
+            watch(&state, Box::pin(async move { names.complete(call.await).await }))
         },
     )
 }

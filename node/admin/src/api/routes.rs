@@ -3,10 +3,10 @@
 
 use super::route::Route;
 use super::{
-    accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, deletions,
-    devices, federation, history, identities, import, invitation_codes, invitations, lists, messages,
-    moderation, permissions, pins, push, reports, rewinds, rooms, rosters, send, sessions, storage,
-    streamed_messages, tenant_data, tenants, virtual_rooms,
+    accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, declarations,
+    deletions, devices, federation, history, identities, import, invitation_codes, invitations, lists,
+    messages, moderation, permissions, pins, push, reports, rewinds, rooms, rosters, send, sessions, storage,
+    streamed_messages, tenant_data, tenants, unread, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -31,6 +31,8 @@ macro_rules! routes {
 
 routes! {
     accounts::register:                 Admin,   OwnTenant, NoBots;
+    declarations::account:              Admin,   OwnNamespace, NoBots;
+    declarations::accounts:             Admin,   OwnNamespace, NoBots;
     accounts::find:                     Read,    OwnTenant, NoBots;
     import::import:                     Admin,   NoTenants, NoBots;
     bulk_import::records:               Admin,   NoTenants, NoBots;
@@ -85,6 +87,7 @@ routes! {
     rosters::block_room:                Operate, OwnTenant, NoBots;
     lists::rooms:                       Read,    OwnTenant, NoBots;
     rooms::create:                      Operate, OwnTenant, NoBots;
+    declarations::room:                 Admin,   OwnNamespace, NoBots;
     rooms::find:                        Read,    OwnTenant, NoBots;
     rooms::change:                      Operate, OwnTenant, NoBots;
     rooms::cancel:                      Operate, OwnTenant, NoBots;
@@ -99,6 +102,7 @@ routes! {
     history::of_member:                 Admin,   OwnTenant, BotAccounts;
     history::of_room:                   Admin,   OwnTenant, NoBots;
     conversations::list:                Admin,   OwnTenant, BotAccounts;
+    unread::total:                      Read,    OwnTenant, NoBots;
     conversations::change_direct:       Operate, OwnTenant, NoBots;
     conversations::change_room:         Operate, OwnTenant, NoBots;
     conversations::direct_receipts:     Read,    OwnTenant, NoBots;

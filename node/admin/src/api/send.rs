@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Integer};
 use super::history::{Message, shown};
+use super::idempotency::IdempotencyKey;
 use super::messages::bytes;
 use crate::access::{Actor, Concerned};
 use crate::operations::{self, rooms};
@@ -12,6 +13,7 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tim_catalogue::configuration::MISSING_FIELD;
 use tim_node_service::tim;
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::extension::message::{ATTACHMENT, MENTIONS, REPLY_TO};
@@ -19,15 +21,17 @@ use tim_wire::structs::message_kind;
 use tim_wire::{Tid, TimMessage};
 use utoipa::ToSchema;
 
-/// A message. Set either `peer` or `room`, and at least one of `text`, `data` and `attachment`.
+/// A message. Set `peer`, `room` or both, and at least one of `text`, `data` and `attachment`.
 #[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
+#[schema(examples(json!({"id": 1, "room": "name:order-1001", "text": "Your order has shipped."})))]
 pub(super) struct NewMessage {
     /// Non-zero idempotency key, and the `id` that clients see. It must be unique among the account's
-    /// messages. A decimal string is accepted too.
-    #[schema(value_type = i64)]
-    id: Integer<i64>,
-    /// ID of the recipient.
+    /// messages. A decimal string is accepted too. It is required unless the header `Idempotency-Key` is set.
+    #[schema(value_type = Option<i64>)]
+    id: Option<Integer<i64>>,
+    /// ID of the recipient. With `room`, both accounts must be its members, and no other member sees the
+    /// message: it is a direct message that names the room.
     peer: Option<String>,
     /// Room ID.
     room: Option<String>,
@@ -96,7 +100,11 @@ impl References {
 
 impl NewMessage {
     /// Returns the message without a recipient.
-    fn content(self) -> Result<TimMessage, Problem> {
+    fn content(self, key: &IdempotencyKey) -> Result<TimMessage, Problem> {
+        let Some(id) = self.id.map(|id| id.0).or_else(|| key.message_id()) else {
+            let observed = "is missing; set it, or the header Idempotency-Key";
+            return Err(Problem::invalid(&MISSING_FIELD, "id", observed));
+        };
         if self.text.is_none() && self.data.is_none() && self.attachment.is_none() {
             return Err(Problem::field("text", "text, data or attachment is required"));
         }
@@ -110,7 +118,7 @@ impl NewMessage {
         let data = self.data.map(|data| bytes("data", &data)).transpose()?;
         Ok(TimMessage {
             od_type: operation.map_err(|observed| Problem::field("operation", &observed))?,
-            id: Some(self.id.0),
+            id: Some(id),
             data_string: self.text,
             data_binary: data.map(Into::into),
             udtype: self.data_type,
@@ -126,17 +134,18 @@ impl NewMessage {
 /// content, and returns the stored message with status 200. An administrator needs no friendship between the
 /// accounts; a bot has an ordinary user's permissions.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages",
-    operation_id = "sendMessage", params(("account" = String, Path, description = "Account ID of the sender.")),
+    operation_id = "sendMessage", params(("account" = String, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewMessage, responses((status = 201, description = "The message was stored.", body = SentMessage),
         (status = 200, description = "An earlier request has stored a message with this `id`.", body = SentMessage), OrProblem))]
 pub(super) async fn send(
     Actor { caller, principal }: Actor,
+    key: IdempotencyKey,
     Body(mut given): Body<NewMessage>,
 ) -> Result<(StatusCode, Json<SentMessage>), Problem> {
     let service = Arc::clone(&caller.service);
     let concerned = Concerned::from(&principal.account);
     let recipient = (given.peer.take(), given.room.take());
-    let mut message = given.content()?;
+    let mut message = given.content(&key)?;
     let concerned = match recipient {
         (Some(peer), None) => {
             let peer = operations::account("peer", &peer)?;
@@ -150,7 +159,15 @@ pub(super) async fn send(
             message.room_tid = Some(Tid::of(room.as_str()));
             concerned.room(room.as_str())
         }
-        _ => return Err(Problem::field("peer", "set either peer or room")),
+        (Some(peer), Some(room)) => {
+            let peer = operations::account("peer", &peer)?;
+            let room = rooms::room_id(&service, "room", &room)?;
+            message.ms_type = message_kind::DIRECT;
+            message.to_tid = Some(Tid::of(peer.as_str()));
+            message.room_tid = Some(Tid::of(room.as_str()));
+            concerned.account(peer.as_str()).room(room.as_str())
+        }
+        (None, None) => return Err(Problem::field("peer", "set peer, room or both")),
     };
     let work = async move { Ok(service.send_path.send_once(&principal, message).await?) };
     let sent = caller.change("send_message", concerned, work).await?;

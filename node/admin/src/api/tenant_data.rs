@@ -205,8 +205,8 @@ pub(super) async fn file(
     caller.change("export_file", concerned, work).await
 }
 
-/// Permanently deletes up to 100 of a tenant's accounts with their messages, and revokes its invitation
-/// codes.
+/// Permanently deletes up to 100 of a tenant's accounts with their messages and up to 100 of its declared
+/// rooms, and revokes its invitation codes.
 ///
 /// Repeat it until `begun` is 0. The tenant is erased once its summary has no deletions.
 #[utoipa::path(post, path = "/api/v1/tenants/erasure", tag = "tenants", operation_id = "eraseTenant", request_body = TenantErasure,
@@ -232,9 +232,10 @@ pub(super) async fn erase(
         let accounts = accounts?;
         service.account_index.admit_erasure()?;
         service.accounts.revoke_invitation_codes_of(&tenant).await?;
+        let rooms = service.erase_declared_rooms(&tenant).await?;
         service.account_index.erase(&accounts).await?;
         Ok(TenantErasureStep {
-            begun: accounts.len(),
+            begun: accounts.len() + rooms,
         })
     };
     Ok(Json(caller.change("erase_tenant", concerned, work).await?))

@@ -97,14 +97,29 @@ pub(crate) async fn room(
     let target = about
         .other
         .map(|other| tim::account(&service.runtime.ids, Some(&other), "request.node2"));
+    let target = target.transpose()?;
+    if let Some(declared) = declared(&service, &actor, &room).await? {
+        service
+            .change_declared_member(&declared, operation, target)
+            .await?;
+        return Ok(room);
+    }
     let command = Command::Membership {
         room: room.clone(),
         operation,
-        target: target.transpose()?,
+        target,
         text: about.text.unwrap_or_default(),
     };
     service.send_path.submit(&actor, command).await?;
     Ok(room)
+}
+
+/// Returns a declared room if the call acts as its founder, which is the system.
+async fn declared(service: &Service, actor: &Principal, room: &RoomId) -> Result<Option<Arc<Room>>, Problem> {
+    if actor.account != AccountId::system() {
+        return Ok(None);
+    }
+    Ok(Some(find(service, room).await?).filter(|room| room.declaration().is_some()))
 }
 
 /// Creates a room.
@@ -143,10 +158,20 @@ pub(crate) async fn change(
     room: String,
     given: TimRoomBean,
 ) -> Result<(), Problem> {
-    service
-        .send_path
-        .submit(&actor, tim::room_update(&service.runtime.ids, &room, given)?)
-        .await?;
+    let command = tim::room_update(&service.runtime.ids, &room, given)?;
+    if let Command::UpdateRoom { room, change } = &command
+        && let Some(declared) = declared(&service, &actor, room).await?
+    {
+        if change.founder.is_some() || change.managers.is_some() {
+            return Err(Problem::field(
+                "managers",
+                "a declared room has no founder or managers",
+            ));
+        }
+        service.modify_declared(&declared, change.profile.clone()).await?;
+        return Ok(());
+    }
+    service.send_path.submit(&actor, command).await?;
     Ok(())
 }
 

@@ -45,7 +45,12 @@ impl AccessControl {
         match authorisation::basis(request) {
             Basis::Friendship => return Ok(false),
             Basis::EarlierMessage => {}
-            Basis::Policy => self.accounts.may_message(sender, to).await?,
+            Basis::Policy => {
+                if self.limits_reach() {
+                    self.require_contact(sender, to).await?;
+                }
+                self.accounts.may_message(sender, to).await?;
+            }
             Basis::SharedRoom => self.require_members(within, sender, to).await?,
             Basis::Administrator => self.introduce(sender, to).await?,
         }

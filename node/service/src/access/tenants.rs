@@ -2,7 +2,7 @@
 //! [`AccessControl::is_within`], for which a foreign ID and one that never existed are the same. The
 //! runtime's lists and deliveries omit relations that are older than the setting.
 
-mod names;
+pub(super) mod names;
 
 use super::AccessControl;
 use crate::chat::Chat;
@@ -45,13 +45,16 @@ impl AccessControl {
         }
     }
 
-    /// Keeps the accounts that exist for a viewer, in order. With tenants off, it keeps all.
+    /// Keeps the accounts that exist for a viewer, in order: those of its tenant that are within its reach.
     #[crate::boxed]
     pub async fn accounts_for(
         &self,
         viewer: &AccountId,
-        accounts: Vec<AccountId>,
+        mut accounts: Vec<AccountId>,
     ) -> Result<Vec<AccountId>, Error> {
+        if self.limits_reach() {
+            accounts = self.known_accounts(viewer, accounts).await?;
+        }
         match self.runtime.tenant_of(viewer).await? {
             Some(tenant) => Ok(self.runtime.databases.accounts_in(&tenant, accounts).await?),
             None => Ok(Vec::new()),
@@ -65,6 +68,9 @@ impl AccessControl {
         viewer: &AccountId,
         mut rooms: Vec<RoomId>,
     ) -> Result<Vec<RoomId>, Error> {
+        if self.limits_reach() {
+            rooms = self.listed_among(viewer, &rooms.into_iter().collect()).await?;
+        }
         if !self.has_tenants() {
             return Ok(rooms);
         }
@@ -110,8 +116,13 @@ impl AccessControl {
         }
     }
 
-    /// [`Self::admit_id`] with the error of a message. It does nothing with tenants off.
+    /// [`Self::admit_id`] with the error of a message, for a chat within the principal's reach. It reads
+    /// nothing with tenants off and an unlimited reach.
     pub(crate) async fn admit_chat(&self, from: &Principal, chat: &Chat) -> Result<(), Error> {
+        if self.limits_reach_of(from) {
+            let named = vec![(chat.clone(), names::missing(chat))];
+            self.require_known(&from.account, named).await?;
+        }
         if self.has_tenants() {
             self.admit_id(from, chat, names::missing(chat)).await
         } else {

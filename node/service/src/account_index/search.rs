@@ -267,7 +267,13 @@ impl AccountIndex {
                 ),
                 None => (
                     row.room.as_ref().and_then(|room| room.profile.topic.clone()),
-                    founder(&row).and_then(|_| tenants.next()?),
+                    match founder(&row) {
+                        Some(_) => tenants.next().flatten(),
+                        None => row
+                            .room
+                            .as_ref()
+                            .and_then(|room| Some(room.declaration()?.tenant)),
+                    },
                 ),
             };
             let name = name.filter(|name| !name.trim().is_empty());

@@ -6,7 +6,9 @@
 use super::input::CREDENTIAL_BYTES_MAX;
 use super::{LoginName, imported, passwords};
 use bytes::Bytes;
-use tim_core::border::account::profile::{MAX_BYTES, is_unlisted, unlisted};
+use tim_core::border::account::profile::{
+    MAX_BYTES, declared_name, is_unlisted, unlisted, with_declared_name,
+};
 use tim_core::device::sign_on::{BINDINGS_MAX, Identity, LINKS_MAX};
 use tim_core::placement;
 use tim_import_format::{self as format, Profile};
@@ -189,6 +191,11 @@ impl Wanted {
             let remarked = marked(present.clone());
             if remarked != *wanted && (remarked == present || present == TimUserBean::default()) {
                 account.profile = wanted.encode_payload(Encoding::Thrift).to_vec();
+                if let Some(named) =
+                    declared_name(&stored).and_then(|name| with_declared_name(&account.profile, &name))
+                {
+                    account.profile = named;
+                }
                 if is_unlisted(&stored) {
                     account.profile = unlisted(&account.profile);
                 }

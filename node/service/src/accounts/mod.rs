@@ -46,6 +46,7 @@ mod verification;
 pub(crate) mod access;
 pub mod blocks;
 mod bots;
+pub mod declaration;
 pub mod deletion;
 mod derived_access;
 mod device_removal;

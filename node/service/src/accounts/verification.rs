@@ -12,10 +12,11 @@ use super::users::{Found, Users};
 use super::{LoginName, Requester, imported};
 use crate::error::Error;
 use std::sync::Arc;
+use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_core::id::AccountId;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
-use tim_wire::TimAuth;
+use tim_wire::{ErrorCode, TimAuth};
 use tokio::time::Instant;
 
 /// An authenticated account.
@@ -73,6 +74,11 @@ impl PasswordVerifier {
     /// name takes as long as a wrong password.
     #[crate::boxed]
     pub async fn verify(&self, auth: &TimAuth, requester: Requester) -> Result<Option<Verified>, Error> {
+        if !self.runtime.config.accounts.password_login && requester != Requester::Administrator {
+            let detail =
+                "passwords are disabled (accounts.password_login): log in with a token from the application";
+            return Err(Error::refused(ErrorCode::NoPass, &REFUSED_BY_A_RULE, detail));
+        }
         if !self.callback.agrees(auth, requester).await? {
             return Ok(None);
         }

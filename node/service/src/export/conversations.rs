@@ -9,9 +9,10 @@ use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::content::allow_list::is_encrypted;
 use crate::error::Error;
 use crate::history::item::item;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::border::account::profile::is_unlisted;
-use tim_core::conversation::{Entry, Prefix, Room};
+use tim_core::conversation::{Entry, Prefix, Room, Standing};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
@@ -128,6 +129,24 @@ impl Output<'_> {
             self.warn("rooms left out because they are end-to-end encrypted");
             return Ok(None);
         }
+        let mut room = Cow::Borrowed(room);
+        if room.declaration().is_some() {
+            // The format has no room without a founder.
+            let members = runtime
+                .databases
+                .room_accounts(&room.id, &[Standing::MEMBER])
+                .await?;
+            let Some(first) = members.into_iter().next() else {
+                self.warn("declared rooms left out because they have no member");
+                return Ok(None);
+            };
+            if resume.is_none() {
+                self.warn("declared rooms, which lose their names and get a member as their founder");
+            }
+            room.to_mut().founder = first;
+            room.to_mut().profile.extra = None;
+        }
+        let room = &*room;
         if resume.is_none() {
             self.add(&records::room(room));
             if !self.has_views {

@@ -3,12 +3,13 @@
 use super::Importer;
 use crate::accounts::{LoginName, bulk, records};
 use crate::error::Error;
+use crate::names;
 use std::collections::{BTreeMap, BTreeSet};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_import_format::{Id, Member, MemberRole, Mode, Record, Reference};
-use tim_store::{Account, AccountRow, import};
+use tim_store::{Account, AccountRow};
 use tim_wire::IdScheme;
 
 /// Why a record has no effect.
@@ -107,10 +108,11 @@ pub(super) fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, Stri
 
 pub(super) fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, String> {
     let ids = &importer.runtime.ids;
-    let store = importer.runtime.databases.store();
     let text = match id {
         Id::Name { name, .. } if name.is_empty() => return Err("the name is empty".to_owned()),
-        Id::Name { name, domain } => ids.room_id(import::room_seed(store, name, domain), domain),
+        Id::Name { name, domain } => {
+            return names::room_id(&importer.runtime, name, domain).map_err(|error| error.to_string());
+        }
         Id::Text(text) => given_id(ids, text)?,
         Id::Number(number) => given_id(ids, &number.to_string())?,
     };

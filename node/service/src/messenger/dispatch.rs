@@ -116,6 +116,11 @@ impl Service {
                 .admit_request(principal, &request, missing_room)
                 .await?;
         }
+        if self.access.limits_reach_of(principal) {
+            self.access
+                .check_reach_of_request(principal, &request, missing_room)
+                .await?;
+        }
         let mut response = running.await?;
         response.id = Some(request.id);
         Ok(response)

@@ -245,6 +245,10 @@ impl Service {
     #[crate::boxed]
     pub async fn delete_room(&self, room: &RoomId) -> Result<(), Error> {
         self.accounts.users.refuse_room_changes()?;
+        let found = self.access.room(room).await?;
+        if found.is_some_and(|found| found.declaration().is_some()) {
+            return self.delete_declared(room).await;
+        }
         let close = RoomConfiguration {
             closed: Some(true),
             ..RoomConfiguration::default()

@@ -6,13 +6,14 @@ use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_room;
+use crate::names;
 use crate::principal::Principal;
 use crate::withdrawal;
 use bytes::Bytes;
 use futures::future::{OptionFuture, join, join3};
 use tim_core::conversation::{
-    MAX_PROFILE_BYTES, Rank, Refusal, Room, RoomBody, RoomChange, RoomCreation, RoomOperation, RoomProfile,
-    Standing,
+    Declaration, MAX_PROFILE_BYTES, Rank, Refusal, Room, RoomBody, RoomChange, RoomCreation, RoomOperation,
+    RoomProfile, Standing,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::placement;
@@ -45,6 +46,35 @@ impl SendPath {
     ) -> Result<Draft, Error> {
         let room = self.new_room_id(from)?;
         self.create_room_with_id(from, room, topic, private).await
+    }
+
+    /// Creates a room for an administrator, unless its founder has created one with this key. Returns its ID.
+    #[crate::boxed]
+    pub async fn create_room_once(
+        &self,
+        founder: &Principal,
+        key: &str,
+        topic: String,
+        private: bool,
+    ) -> Result<RoomId, Error> {
+        self.accounts
+            .refuse_address(&founder.account, "acting through the admin API")?;
+        self.accounts.require(&founder.account).await?;
+        // No domain is this long, so the key cannot select the room of a name.
+        let scope = format!("{:/<1$}", founder.account.as_str(), names::NAME_BYTES_MAX + 1);
+        let room = names::room_id(&self.runtime, key, &scope)?;
+        let found = self.runtime.databases.rooms(std::slice::from_ref(&room)).await?;
+        if found.iter().any(Option::is_some) {
+            return Ok(room);
+        }
+        let draft = self
+            .create_room_with_id(founder, room.clone(), topic, private)
+            .await?;
+        match self.commit(draft).await {
+            // A concurrent request was first.
+            Ok(_) | Err(Error::Rule(Refusal::AlreadyMember)) => Ok(room),
+            Err(error) => Err(error),
+        }
     }
 
     pub(crate) async fn create_room_with_id(
@@ -114,6 +144,11 @@ impl SendPath {
         change: &mut RoomChange,
     ) -> Result<Draft, Error> {
         self.accounts.refuse_room_changes(&from.account)?;
+        // The room would pass for a declared one after its founder's deletion.
+        if Declaration::claimed_by(&change.profile).is_some() {
+            let detail = "nodes.roommap: the keys tim.name and tim.domain of extra are reserved";
+            return Err(Error::Invalid(detail.to_owned()));
+        }
         if let Some(extend) = &mut change.profile.extend {
             self.keep_mention_rule(&room, extend).await?;
         }

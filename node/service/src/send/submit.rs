@@ -64,6 +64,9 @@ impl SendPath {
         if self.access.has_tenants() {
             self.access.admit_command(principal, &command).await?;
         }
+        if self.access.limits_reach_of(principal) {
+            self.access.check_reach_of_command(principal, &command).await?;
+        }
         let mut bot = None;
         if principal.is_administered {
             self.accounts.require(&principal.account).await?;

@@ -10,23 +10,24 @@ use tim_store::{Event, EventBody, MessageChange, RoomEvent};
 use tim_wire::extension::message::BOT;
 use tim_wire::{Encoding, WireStruct};
 
-/// Encodes a batch of events.
-pub(super) fn batch(cluster: &str, events: &[Detailed]) -> Vec<u8> {
-    envelope(cluster, &events.iter().filter_map(event).collect::<Vec<_>>())
+/// Returns the JSON of each event that this version knows.
+pub(super) fn events(events: &[Detailed]) -> Vec<Value> {
+    events.iter().filter_map(event).collect()
 }
 
-/// A batch of one message event without its content. Returns `None` if the event has no content.
-pub(super) fn without_content(cluster: &str, oversized: &Detailed) -> Option<Vec<u8>> {
-    let mut event = event(oversized)?;
+/// Returns a message event without its content, or `None` if the event has no content.
+pub(super) fn without_content(oversized: &Value) -> Option<Value> {
+    let mut event = oversized.clone();
     let message = event
         .get_mut("message")
         .filter(|message| !message["content"].is_null())?;
     message["content"] = Value::Null;
     message["contentOmitted"] = Value::Bool(true);
-    Some(envelope(cluster, &[event]))
+    Some(event)
 }
 
-fn envelope(cluster: &str, events: &[Value]) -> Vec<u8> {
+/// Encodes a batch of events.
+pub(super) fn batch(cluster: &str, events: &[Value]) -> Vec<u8> {
     json!({"cluster": cluster, "events": events})
         .to_string()
         .into_bytes()

@@ -179,7 +179,7 @@ fn truncated() -> Offline {
     }
 }
 
-fn or_truncated<T>(result: Result<T, Report>) -> Result<Option<T>, Report> {
+pub(super) fn or_truncated<T>(result: Result<T, Report>) -> Result<Option<T>, Report> {
     match result {
         Err(report) if report.cause().severity == Severity::Stays => Ok(None),
         result => result.map(Some),

@@ -4,9 +4,11 @@ use super::details::{self, Detailed};
 use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal, trial};
 use super::router::Router;
 use super::{Webhooks, body, name, reachability};
+use crate::names;
 use crate::outbox::{Consumer, Delivery, Limits, Waiting, event_id};
 use crate::outgoing::signing::{self, Secret};
 use futures::StreamExt as _;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -172,7 +174,7 @@ impl Endpoint {
         accepted.extend(foreign.map(|detailed| detailed.event));
         while !events.is_empty() {
             let count = request_length(&events);
-            let batch = match details::with_content(&self.runtime, &events[..count]).await {
+            let batch = match self.encode(&events[..count]).await {
                 Ok(batch) => batch,
                 Err(report) if accepted.is_empty() => return Err(unreadable(report)),
                 Err(report) => return Ok((accepted, Err(Refusal::NoResponse(unreadable(report))))),
@@ -186,21 +188,32 @@ impl Endpoint {
         Ok((accepted, Ok(bytes)))
     }
 
+    /// Returns the JSON of the events, with their content and names.
+    async fn encode(&self, events: &[Detailed]) -> Result<Vec<Value>, Report> {
+        let mut events = body::events(&details::with_content(&self.runtime, events).await?);
+        if self.config.include_names || self.webhooks.config.include_names {
+            let added = names::add_names(&self.runtime, &mut events, self.tenant.as_ref());
+            details::or_truncated(added.await)?;
+        }
+        Ok(events)
+    }
+
     /// Returns the request's size.
-    async fn send_batch(&self, events: &[Detailed]) -> Result<usize, Refusal> {
+    async fn send_batch(&self, events: &[Value]) -> Result<usize, Refusal> {
         let config = &self.config;
         let cluster = &self.runtime.config.node.cluster_id;
         let mut answer = self
             .post(&config.url, Vec::new(), body::batch(cluster, events))
             .await;
         if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events)
-            && let Some(body) = body::without_content(cluster, event)
+            && let Some(shorter) = body::without_content(event)
         {
+            let body = body::batch(cluster, &[shorter]);
             answer = self.post(&config.url, Vec::new(), body).await;
             if answer.is_ok() {
                 self.runtime.metrics.webhook_events(1, "content_omitted");
                 tracing::warn!(
-                    event = event_id(&event.event),
+                    event = event["id"].as_str(),
                     "the webhook endpoint returned 413, so the event was delivered without its content"
                 );
             }

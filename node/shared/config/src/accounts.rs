@@ -30,6 +30,12 @@ pub struct Accounts {
     /// tim). Blocks and room membership are still enforced. Alias: `strangers_may_write`.
     #[serde(rename = "allow_non_friend_messages", alias = "strangers_may_write")]
     pub strangers_may_write: bool,
+    /// The people and rooms that users can reach. With `assigned`, they create and join no rooms and send no
+    /// friend requests. They see and message only the members of their rooms, and the friends that the admin
+    /// API has added. With `everyone`, only the other settings restrict them.
+    pub reach: Reach,
+    /// Allows clients to log in with a password.
+    pub password_login: bool,
     /// Allows users to delete their own accounts, after confirming their password.
     pub self_deletion: bool,
     /// Allows users to erase other people's messages: to burn a received direct message, to revoke a member's
@@ -83,6 +89,18 @@ pub enum AccountIds {
     Keyed,
     /// The login name, whatever the domain: 1 to 64 bytes.
     Names,
+}
+
+/// The people and rooms that users can reach.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Reach {
+    /// All of their tenant.
+    #[default]
+    Everyone,
+    /// Those that the admin API has given them.
+    Assigned,
 }
 
 /// Registration by clients.
@@ -144,6 +162,8 @@ impl Default for Accounts {
             users: Users::default(),
             registration: Registration::default(),
             strangers_may_write: false,
+            reach: Reach::default(),
+            password_login: true,
             self_deletion: true,
             erase_others_messages: true,
             device_credential_seconds: 90 * 86_400,
@@ -188,6 +208,15 @@ impl Accounts {
                 registration.as_str(),
                 "\"open\" while accounts.users is \"anyone\" without accounts.callback, because any login creates an account",
             ));
+        }
+        Ok(())
+    }
+
+    /// An external user source and other clusters create relations that the admin API has not assigned.
+    pub(crate) fn validate_reach(&self, has_federation: bool) -> Result<(), LoadError> {
+        if self.reach == Reach::Assigned && (has_federation || self.users != Users::Own) {
+            let valid = "\"everyone\" with federation, or when accounts.users is not \"own\"";
+            return Err(LoadError::invalid("accounts.reach", "assigned", valid));
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Whether a configuration is meant for untrusted clients, and which of its settings leave it open to them.
 
-use crate::{AccountIds, NodeConfig, Profile, Registration, TenantSettings, Users};
+use crate::{AccountIds, NodeConfig, Profile, Reach, Registration, TenantSettings, Users};
 use tim_catalogue::Cause;
 use tim_catalogue::node::{
     ACCOUNT_IDS_COMPUTABLE, ACCOUNTS_UNRESTRICTED, PROTECTION_DISABLED, STORAGE_UNLIMITED,
@@ -99,7 +99,7 @@ static RULES: [Rule; 10] = [
         remedy: "set limits.registrations_per_address_per_minute",
     },
     Rule {
-        applies: |config| !config.rooms.invitations_need_consent,
+        applies: |config| !config.rooms.invitations_need_consent && config.accounts.reach == Reach::Everyone,
         cause: &PROTECTION_DISABLED,
         detail: "any account can add any other to a room",
         remedy: "set security.profile to public, or set rooms.invitations_need_consent to true",

@@ -57,7 +57,7 @@ mod upgrade;
 mod users;
 mod webhooks;
 
-pub use accounts::{AccountIds, Accounts, Deletion, Passwords, Registration};
+pub use accounts::{AccountIds, Accounts, Deletion, Passwords, Reach, Registration};
 pub use admin::{
     ADMIN_TOKEN_PREFIX, Admin, AdminToken, Administrators, ConsoleUser, FIRST_ADMINISTRATOR, Role,
     is_administrator_name,
@@ -203,6 +203,7 @@ impl NodeConfig {
         self.sessions.validate()?;
         self.presence.validate()?;
         self.accounts.validate()?;
+        self.accounts.validate_reach(self.federation.is_enabled())?;
         self.rooms.validate()?;
         self.reports.validate()?;
         self.search.validate()?;

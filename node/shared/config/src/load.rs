@@ -152,7 +152,7 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
     let config = extract(Profile::Compatible)?;
     let mut config = match config.security.profile {
         Profile::Compatible => config,
-        Profile::Public => extract(Profile::Public)?,
+        profile => extract(profile)?,
     };
     for tree in trees.into_iter().chain([overrides]).map(Value::from) {
         let stated = crate::protections::keys().filter(|key| tree.find_ref(key).is_some());

@@ -3,7 +3,7 @@
 //! to change it.
 
 use crate::tenants::DOMAIN_NUMBERS;
-use crate::{JsonWebTokens, Mailboxes, NodeConfig, Profile, Registration, Users, Webhooks};
+use crate::{JsonWebTokens, Mailboxes, NodeConfig, Profile, Reach, Registration, Users, Webhooks};
 use std::collections::BTreeSet;
 
 /// A key whose default would delete or expose data that was stored under another value.
@@ -33,13 +33,13 @@ const fn protection(
 const EMPTY: &str = "\"\"";
 const UNDELIVERED: &str = "storage.retention.undelivered_seconds";
 
-static PROTECTIONS: [Protection; 18] = [
+static PROTECTIONS: [Protection; 20] = [
     protection(2, "tenants.enabled", "false", |config| config.tenants.enabled),
     protection(3, "tenants.listed_only", "false", |config| {
         config.tenants.listed_only
     }),
     protection(4, "security.profile", "\"compatible\"", |config| {
-        config.security.profile == Profile::Public
+        config.security.profile != Profile::Compatible
     }),
     protection(5, "accounts.registration", "\"open\"", |config| {
         config.accounts.registration != Registration::Open
@@ -92,6 +92,12 @@ static PROTECTIONS: [Protection; 18] = [
     }),
     protection(19, "accounts.erase_others_messages", "true", |config| {
         !config.accounts.erase_others_messages
+    }),
+    protection(20, "accounts.reach", "\"everyone\"", |config| {
+        config.accounts.reach != Reach::Everyone
+    }),
+    protection(21, "accounts.password_login", "true", |config| {
+        !config.accounts.password_login
     }),
 ];
 
@@ -188,7 +194,7 @@ mod tests {
     #[test]
     fn omitting_a_recorded_key_is_refused_and_writing_its_default_turns_it_off() {
         let values = "true true 'public' 'closed' 'database' 'u' 'i' 'name' 'org' true false false [14] \
-            9 91 181 0 false";
+            9 91 181 0 false 'assigned' false";
         assert_eq!(values.split(' ').count(), PROTECTIONS.len());
         for ((Protection { key, off, .. }, on), number) in PROTECTIONS.iter().zip(values.split(' ')).zip(2..)
         {

@@ -15,6 +15,23 @@ mailboxes.total_bytes_max = 4294967296 # 4 GiB
 rooms.invitations_need_consent = true
 "#;
 
+/// Like [`PUBLIC`], it holds no key that account IDs depend on.
+const APP: &str = r#"
+accounts.allow_non_friend_messages = true
+accounts.find_by_name = false
+accounts.jwt.create_accounts = false
+accounts.password_login = false
+accounts.reach = "assigned"
+accounts.registration = "closed"
+accounts.self_deletion = false
+limits.failed_logins_per_address_per_minute = 60
+mailboxes.enabled = false
+sessions.commands_off = [22, 94, 97] # virtual rooms, which anyone with the ID can join
+sessions.per_account_max = 10
+sessions.per_device_class_max = 10
+webhooks.include_names = true
+"#;
+
 /// Section `[security]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -22,7 +39,9 @@ rooms.invitations_need_consent = true
 pub struct Security {
     /// `compatible` keeps the defaults in this reference. `public` replaces some of them for a server on the
     /// internet: registration by invitation code, storage limits, lower rate limits and consent to room
-    /// invitations. A key that any source sets overrides the profile.
+    /// invitations. `app` is for a product whose backend declares the users and rooms: users log in by JWT,
+    /// on up to 10 devices, and reach only what the backend assigns. A key that any source sets overrides
+    /// the profile.
     pub profile: Profile,
 }
 
@@ -36,6 +55,8 @@ pub enum Profile {
     Compatible,
     /// For a server that anyone can reach.
     Public,
+    /// For a product whose backend owns the users and rooms.
+    App,
 }
 
 impl Profile {
@@ -45,6 +66,7 @@ impl Profile {
             Self::Compatible => toml::Table::new(),
             // A test parses the text.
             Self::Public => toml::from_str(PUBLIC).unwrap_or_default(),
+            Self::App => toml::from_str(APP).unwrap_or_default(),
         }
     }
 }

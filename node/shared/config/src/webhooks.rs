@@ -49,6 +49,9 @@ pub struct Webhooks {
     pub secret_file: Outbound,
     /// Includes the content in `message.sent`, `message.edited` and `message.reacted` events.
     pub include_content: bool,
+    /// Adds `accountNames` and `roomNames` to each event, with the names of the declared accounts and rooms
+    /// in it. The cluster's setting also applies to the webhooks of tenants.
+    pub include_names: bool,
     /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty
     /// disables delivery.
     pub login_states_url: String,
@@ -73,6 +76,7 @@ impl Default for Webhooks {
             ],
             secret_file: Outbound::default(),
             include_content: false,
+            include_names: false,
             login_states_url: String::new(),
             timeout_millis: 5_000,
             batch_max: 1_000,

@@ -68,6 +68,20 @@ async fn no_operation_or_route_crosses_tenants() {
         other: "bank",
         has_crossings: false,
         is_enabled: true,
+        limits_reach: false,
+    };
+    assert_none(&Box::pin(sweep::run(plan)).await);
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn no_operation_reaches_a_stranger_or_a_foreign_room_that_the_backend_has_not_assigned() {
+    let plan = Plan {
+        nodes: 1,
+        other: "bank",
+        has_crossings: false,
+        is_enabled: false,
+        limits_reach: true,
     };
     assert_none(&Box::pin(sweep::run(plan)).await);
 }
@@ -82,6 +96,7 @@ async fn no_operation_or_route_uses_a_relation_from_before_tenants() {
         other: "",
         has_crossings: true,
         is_enabled: true,
+        limits_reach: false,
     };
     assert_none(&Box::pin(sweep::run(plan)).await);
 }
@@ -94,6 +109,7 @@ async fn full_missing_boundary_is_found() {
         other: "bank",
         has_crossings: false,
         is_enabled: false,
+        limits_reach: false,
     };
     let violations = Box::pin(sweep::run(plan)).await;
     let expected = [

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::Room;
 use tim_core::id::{AccountId, RoomId};
+use tim_node_service::names::{NAME_BYTES_MAX, PREFIX};
 use tim_node_service::{Error, Service, tim};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, Encoding, TimNodes, TimRoomBean, WireStruct};
@@ -18,7 +19,8 @@ use tim_wire::{Command, Encoding, TimNodes, TimRoomBean, WireStruct};
 pub(super) struct Rooms;
 
 impl Subject for Rooms {
-    type Id = RoomId;
+    /// An ID, or `name:NAME` for a declared room.
+    type Id = String;
     type Bean = TimRoomBean;
 
     const EXPENDABLE: &'static [fn(&mut TimRoomBean)] = &[
@@ -30,16 +32,24 @@ impl Subject for Rooms {
         |room| room.topic = None,
     ];
 
-    fn id(text: String) -> Option<RoomId> {
-        RoomId::new(text).ok()
+    fn id(text: String) -> Option<String> {
+        (text.len() <= PREFIX.len() + NAME_BYTES_MAX).then_some(text)
     }
 
     fn read(
         service: Arc<Service>,
         viewer: AccountId,
-        ids: Vec<RoomId>,
+        texts: Vec<String>,
     ) -> BoxFuture<'static, Result<Vec<Found<TimRoomBean>>, Error>> {
         Box::pin(async move {
+            let mut ids = Vec::with_capacity(texts.len());
+            for text in texts {
+                let declared = match text.strip_prefix(PREFIX) {
+                    Some(name) => service.find_declared_room(&viewer, name).await?,
+                    None => None,
+                };
+                ids.extend(declared.or_else(|| RoomId::new(text).ok()));
+            }
             let found = service.access.rooms(&viewer, ids).await?;
             let told = found.into_iter().map(|(id, room)| {
                 let bean = room.as_deref().map_or_else(private, bean);

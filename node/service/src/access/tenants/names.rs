@@ -63,7 +63,7 @@ pub(super) fn is_removal(command: &Command) -> bool {
     )
 }
 
-pub(super) fn of_command(command: &Command) -> Vec<Named> {
+pub(in crate::access) fn of_command(command: &Command) -> Vec<Named> {
     let mut named = Vec::new();
     match command {
         Command::SendDirect {
@@ -128,7 +128,11 @@ pub(super) fn of_command(command: &Command) -> Vec<Named> {
 }
 
 /// Skips a malformed ID, which an operation that uses it has refused already.
-pub(super) fn of_request(ids: &IdScheme, request: &TimRequest, missing_room: MissingRoom) -> Vec<Named> {
+pub(in crate::access) fn of_request(
+    ids: &IdScheme,
+    request: &TimRequest,
+    missing_room: MissingRoom,
+) -> Vec<Named> {
     let TimRequest {
         peer,
         room,

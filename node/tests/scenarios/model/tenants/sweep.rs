@@ -32,6 +32,8 @@ pub(super) struct Plan {
     pub(super) has_crossings: bool,
     /// Whether the probes run with tenants.
     pub(super) is_enabled: bool,
+    /// Whether `accounts.reach` separates the two sides instead. Only users and bots then send probes.
+    pub(super) limits_reach: bool,
 }
 
 struct Sweep {
@@ -50,8 +52,11 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     let (web_push, _) = providers.split_once("[push.apns]").unwrap();
     let (root, root_section) = admin_token("root", "admin", None);
     let (token, section) = admin_token(OWN, "admin", Some(OWN));
-    let without_tenants = format!("{CONFIG}{web_push}{root_section}");
+    let mut without_tenants = format!("{CONFIG}{web_push}{root_section}");
     let with_tenants = format!("{without_tenants}{section}{ENABLED}");
+    if plan.limits_reach {
+        without_tenants = without_tenants.replace("[accounts]\n", "[accounts]\nreach = \"assigned\"\n");
+    }
     let mut cluster = TestCluster::prepare(plan.nodes, &["d0", "d1"]).with_attachments("");
     cluster.extra = if plan.is_enabled && !plan.has_crossings {
         with_tenants.clone()
@@ -85,7 +90,10 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
         missing,
         violations: Vec::new(),
     };
-    Box::pin(sweep.run_probes()).await;
+    Box::pin(sweep.run_probes(plan.limits_reach)).await;
+    if plan.limits_reach {
+        return sweep.violations;
+    }
     Box::pin(sweep.check_cluster_wide_routes()).await;
     Box::pin(sweep.check_crossings(plan.has_crossings)).await;
     sweep.violations
@@ -126,7 +134,7 @@ impl Sweep {
             .push(format!("{rule}: {actor} {request}\n    {detail}"));
     }
 
-    async fn run_probes(&mut self) {
+    async fn run_probes(&mut self, limits_reach: bool) {
         let state = state_lines();
         let mut probes = table::section("probes");
         probes.retain(|line| line.actor != "exempt");
@@ -135,7 +143,11 @@ impl Sweep {
         sleep(DELIVERY_DELAY).await;
         Box::pin(self.other.take_deliveries()).await;
         for line in &probes {
-            Box::pin(self.probe(line)).await;
+            if limits_reach {
+                Box::pin(self.probe_reach(line)).await;
+            } else {
+                Box::pin(self.probe(line)).await;
+            }
         }
         sleep(DELIVERY_DELAY).await;
         Box::pin(self.check_deliveries(probes.last().unwrap())).await;
@@ -190,6 +202,29 @@ impl Sweep {
                 break;
             }
         }
+    }
+
+    /// A request that names a stranger or a foreign room fails, or treats it like a missing one.
+    async fn probe_reach(&mut self, line: &Line) {
+        if line.actor == "api" {
+            return;
+        }
+        let mut ids = line.variables();
+        // The backend hands out links. The profile disables virtual rooms and the lookup of names.
+        ids.retain(|name| self.missing.contains_key(*name) && !["link", "vroom", "domain"].contains(name));
+        for names in ids.chunks(1).chain((ids.len() > 1).then_some(ids.as_slice())) {
+            let foreign = select(&self.other.values, names);
+            if Box::pin(self.own.send(line.actor, line.request, &foreign))
+                .await
+                .is_success()
+            {
+                Box::pin(self.cross(line, names)).await;
+            }
+        }
+        // It may fail, but later lines need the values of those that succeed.
+        let own = Box::pin(self.own.send(line.actor, line.request, &Values::new())).await;
+        self.own.capture(line, &own);
+        Box::pin(self.check_deliveries(line)).await;
     }
 
     /// Compares the responses for foreign and for missing IDs, and returns the first.

@@ -59,12 +59,13 @@ impl Line {
         names
     }
 
-    /// Whether it calls a route, with a variable for each ID in the path.
+    /// Whether it calls a route, with a variable or a name for each ID in the path.
     pub(crate) fn calls(&self, route: &Route) -> bool {
         let target = self.request.split([' ', '?']).next().unwrap();
         let template = format!("{}:{}", route.method, route.path);
         let fits = |(wanted, given): (&str, &str)| {
-            wanted == given || wanted == "{device}" || (wanted.starts_with('{') && given.starts_with('$'))
+            let is_id = given.starts_with('$') || given.starts_with("name:");
+            wanted == given || wanted == "{device}" || (wanted.starts_with('{') && is_id)
         };
         template.split('/').count() == target.split('/').count()
             && template.split('/').zip(target.split('/')).all(fits)

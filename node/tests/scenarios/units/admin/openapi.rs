@@ -58,14 +58,15 @@ fn every_reference_resolves() {
     }
 }
 
-/// The names that the extractors need not check. The handler filters `accounts`, the service checks the
-/// `token` of a link, and `mentions` reach only the readers of a message.
+/// The names that the extractors need not check. The handler filters `accounts`, the service checks `members`
+/// and the `token` of a link, and `mentions` reach only the readers of a message.
 const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \
     cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
     mediaType mentions messages muted name newest nickname number operation password photos picture \
     pinned private provider readNumber removeMembers replyTo search seconds show size temporary text token topic \
     displayName note outcome report state confirm dryRun offset trimStart identity issuer subject claim \
-    untilUnixMillis untilUnixSeconds url uses version webhookUrl handle nameLocked deactivated";
+    untilUnixMillis untilUnixSeconds url uses version webhookUrl handle nameLocked deactivated \
+    members names Idempotency-Key";
 
 #[test]
 fn every_name_in_a_route_for_tenants_has_a_rule() {

@@ -1,0 +1,249 @@
+//! A backend's own names in place of IDs. The extractors replace each `name:NAME` in a path, query or body
+//! with its ID before a handler sees it, and the response then lists the names of its IDs.
+
+use super::tenant::{ACCOUNTS, DOMAIN, ROOMS};
+use crate::problem::Problem;
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, header};
+use axum::response::{IntoResponse as _, Response};
+use serde_json::{Map, Value};
+use std::sync::{Arc, OnceLock};
+use tim_core::id::{AccountId, RoomId};
+use tim_core::tenant::Tenant;
+use tim_node_service::Service;
+use tim_node_service::names::{self, NAME_BYTES_MAX, PREFIX};
+use tim_store::AccountRow;
+
+/// The query parameter that requests names in the response to a request that has none.
+pub(crate) const WANTS_NAMES: &str = "names";
+/// The fields of a body that hold accounts, beside [`ACCOUNTS`].
+const ACCOUNT_LISTS: &[&str] = &["accounts", "members", "mentions"];
+
+/// Set once a request has asked for names in its response. The route puts it into the extensions.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct NamesWanted(Arc<OnceLock<(Arc<Service>, Option<Tenant>)>>);
+
+/// The values of the path parameters, with IDs in place of names.
+#[derive(Debug, Clone)]
+pub(crate) struct ResolvedPath(pub(crate) Vec<(String, String)>);
+
+/// Resolves the names of one request. An administrator's extractor leaves it in the extensions. A bot gets
+/// none, because users do not learn each other's login names.
+#[derive(Debug, Clone)]
+pub(crate) struct Names {
+    service: Arc<Service>,
+    tenant: Option<Tenant>,
+    /// The query parameter `domain`.
+    domain: Option<String>,
+    wanted: NamesWanted,
+}
+
+/// A text that begins with the prefix, and the field that holds it.
+struct Place<'a> {
+    field: &'a str,
+    text: &'a mut String,
+}
+
+/// Returns the name in `name:NAME`.
+pub(crate) fn parse<'a>(field: &str, text: &'a str) -> Result<&'a str, Problem> {
+    let name = text.strip_prefix(PREFIX);
+    let name = name.ok_or_else(|| Problem::field(field, "must be name:NAME, with your own name for it"))?;
+    check(field, name).map(|()| name)
+}
+
+pub(crate) fn check(field: &str, name: &str) -> Result<(), Problem> {
+    if (1..=NAME_BYTES_MAX).contains(&name.len()) {
+        return Ok(());
+    }
+    let observed = format!("the name has {} bytes; valid: 1 to {NAME_BYTES_MAX}", name.len());
+    Err(Problem::field(field, &observed))
+}
+
+impl Names {
+    pub(super) fn new(
+        service: &Arc<Service>,
+        tenant: Option<&Tenant>,
+        parts: &Parts,
+    ) -> Result<Self, Problem> {
+        let query = parts.uri.query().unwrap_or_default();
+        let query: Vec<(String, String)> = serde_urlencoded::from_str(query).unwrap_or_default();
+        let param = |wanted: &str| {
+            query
+                .iter()
+                .find(|(name, _)| name == wanted)
+                .map(|(_, value)| value)
+        };
+        let names = Self {
+            service: Arc::clone(service),
+            tenant: tenant.cloned(),
+            domain: param(DOMAIN).cloned(),
+            wanted: parts.extensions.get().cloned().unwrap_or_default(),
+        };
+        match param(WANTS_NAMES).map(String::as_str) {
+            Some("true") => names.add_to_response(),
+            Some("false") | None => {}
+            Some(_) => return Err(Problem::field(WANTS_NAMES, "must be true or false")),
+        }
+        Ok(names)
+    }
+
+    /// Makes the response list the names of its IDs.
+    pub(crate) fn add_to_response(&self) {
+        self.wanted
+            .0
+            .get_or_init(|| (Arc::clone(&self.service), self.tenant.clone()));
+    }
+
+    /// Returns whether the request has had a name so far, or asks for names.
+    pub(crate) fn are_used(&self) -> bool {
+        self.wanted.0.get().is_some()
+    }
+
+    /// Resolves path or query parameters. Returns whether any had a name.
+    #[crate::boxed]
+    pub(crate) async fn resolve_params(&self, params: &mut [(String, String)]) -> Result<bool, Problem> {
+        let mut places = Vec::new();
+        for (field, text) in params {
+            let holds_id = ACCOUNTS.contains(&field.as_str()) || ROOMS.contains(&field.as_str());
+            if holds_id && text.starts_with(PREFIX) {
+                places.push(Place { field, text });
+            }
+        }
+        let has_names = !places.is_empty();
+        self.resolve(places, self.domain.as_deref()).await?;
+        Ok(has_names)
+    }
+
+    /// Resolves the fields of a body, in its own `domain` if it has one.
+    #[crate::boxed]
+    pub(crate) async fn resolve_body(&self, body: &mut Map<String, Value>) -> Result<(), Problem> {
+        let domain = body.get(DOMAIN).and_then(Value::as_str).map(str::to_owned);
+        let mut places = Vec::new();
+        for (field, value) in body {
+            let field = field.as_str();
+            if ![ACCOUNTS, ACCOUNT_LISTS, ROOMS]
+                .iter()
+                .any(|fields| fields.contains(&field))
+            {
+                continue;
+            }
+            let values = match value {
+                Value::Array(values) => values.as_mut_slice(),
+                value => std::slice::from_mut(value),
+            };
+            for value in values {
+                if let Value::String(text) = value
+                    && text.starts_with(PREFIX)
+                {
+                    places.push(Place { field, text });
+                }
+            }
+        }
+        self.resolve(places, domain.as_deref().or(self.domain.as_deref()))
+            .await
+    }
+
+    async fn resolve(&self, places: Vec<Place<'_>>, domain: Option<&str>) -> Result<(), Problem> {
+        if places.is_empty() {
+            return Ok(());
+        }
+        self.add_to_response();
+        let domain = match (&self.tenant, domain) {
+            (Some(tenant), Some(domain)) if domain != tenant.as_str() => {
+                return Err(super::tenant::outside(tenant));
+            }
+            (Some(tenant), _) => tenant.as_str(),
+            (None, domain) => domain.unwrap_or_default(),
+        };
+        let (rooms, accounts): (Vec<_>, Vec<_>) =
+            places.into_iter().partition(|one| ROOMS.contains(&one.field));
+        for room in rooms {
+            self.resolve_room(room, domain).await?;
+        }
+        self.resolve_accounts(accounts, domain).await
+    }
+
+    async fn resolve_room(&self, place: Place<'_>, domain: &str) -> Result<(), Problem> {
+        let runtime = &self.service.runtime;
+        // An external user database or an import may have given a room an ID that begins with the prefix.
+        if runtime.ids.is_valid(place.text)
+            && let Ok(literal) = RoomId::new(&*place.text)
+            && self.service.access.room(&literal).await?.is_some()
+        {
+            return Ok(());
+        }
+        *place.text = names::room_id(runtime, parse(place.field, place.text)?, domain)?.to_string();
+        Ok(())
+    }
+
+    /// A name without an account gets its ID too, so that the handler treats it like an unknown ID.
+    async fn resolve_accounts(&self, places: Vec<Place<'_>>, domain: &str) -> Result<(), Problem> {
+        let service = &self.service;
+        let mut names = Vec::with_capacity(places.len());
+        for place in &places {
+            names.push(service.accounts.named(parse(place.field, place.text)?, domain)?);
+        }
+        let ids: Vec<AccountId> = names.iter().map(|name| name.id.clone()).collect();
+        let rows = service.runtime.databases.find_accounts(&ids).await;
+        let rows = rows.map_err(Problem::database)?;
+        let literals = self.existing_literals(&places).await?;
+        for ((place, name), row) in places.into_iter().zip(names).zip(rows) {
+            let is_literal = literals
+                .iter()
+                .any(|literal| literal.as_str() == place.text.as_str());
+            match row.account() {
+                None if is_literal => {}
+                // Neither may win: whoever registered the second one would receive the other's messages.
+                Some(_) if is_literal => {
+                    let observed = "one account has this text as its ID, and another as its name; write the \
+                                    former as name:name:NAME, and the latter by its ID";
+                    return Err(Problem::field(place.field, observed));
+                }
+                Some(account) if !name.matches(account) => return Err(Problem::no_such_account()),
+                _ => *place.text = name.id.to_string(),
+            }
+        }
+        Ok(())
+    }
+
+    /// With `accounts.ids = "names"`, an ID can begin with the prefix. Returns those that have an account.
+    async fn existing_literals(&self, places: &[Place<'_>]) -> Result<Vec<AccountId>, Problem> {
+        let runtime = &self.service.runtime;
+        let mut ids = Vec::new();
+        for place in places {
+            if runtime.ids.is_valid(place.text) {
+                ids.extend(AccountId::new(&*place.text).ok());
+            }
+        }
+        let rows = runtime.databases.find_accounts(&ids).await;
+        let rows = rows.map_err(Problem::database)?;
+        let existing = ids.into_iter().zip(rows);
+        let existing = existing.filter(|(_, row)| !matches!(row, AccountRow::Missing));
+        Ok(existing.map(|(id, _)| id).collect())
+    }
+}
+
+impl NamesWanted {
+    /// Adds the names to a successful JSON response, if its request has asked for them.
+    #[crate::boxed]
+    pub(crate) async fn complete(self, response: Response) -> Response {
+        let json = HeaderValue::from_static("application/json");
+        let is_json = response.headers().get(header::CONTENT_TYPE) == Some(&json);
+        let Some((service, tenant)) = self.0.get().filter(|_| is_json) else {
+            return response;
+        };
+        let (mut parts, body) = response.into_parts();
+        // A handler has built it in memory, within its own limits.
+        let bytes = axum::body::to_bytes(body, usize::MAX).await.unwrap_or_default();
+        let Ok(value) = serde_json::from_slice::<Value>(&bytes) else {
+            return Response::from_parts(parts, Body::from(bytes));
+        };
+        let mut objects = [value];
+        if let Err(report) = names::add_names(&service.runtime, &mut objects, tenant.as_ref()).await {
+            return Problem::database(report).into_response();
+        }
+        parts.headers.remove(header::CONTENT_LENGTH);
+        Response::from_parts(parts, Body::from(objects[0].to_string()))
+    }
+}

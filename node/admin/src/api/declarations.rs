@@ -1,0 +1,266 @@
+//! Accounts and rooms that a backend declares under its own names. Each request can be repeated.
+
+use super::OrProblem;
+use super::accounts::Profile;
+use super::body::{self, Body, Params, Path};
+use crate::access::{Admin, Caller, Concerned, names};
+use crate::operations;
+use crate::problem::Problem;
+use axum::Json;
+use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use tim_core::conversation::{Declaration, RoomProfile};
+use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
+use tim_node_service::names::Change;
+use utoipa::{IntoParams, ToSchema};
+
+/// Maximum accounts per batch.
+const BATCH_MAX: usize = 1_000;
+
+/// The namespace of a request's names.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Namespace {
+    /// The domain of the names. Default: the token's tenant, or else the default domain.
+    domain: Option<String>,
+}
+
+/// The effect of a declaration.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum DeclarationResult {
+    Created,
+    Updated,
+    Unchanged,
+}
+
+/// A declared account.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct DeclaredAccount {
+    /// Account ID.
+    account: String,
+    /// The name from the path.
+    name: String,
+    result: DeclarationResult,
+}
+
+/// Several accounts to declare.
+#[derive(Deserialize, ToSchema)]
+#[schema(examples(json!({"accounts": {"alice": {"nickname": "Alice"}, "bob": {}}})))]
+pub(super) struct AccountDeclarations {
+    /// Up to 1000 profiles by name, without the prefix `name:`.
+    #[schema(value_type = BTreeMap<String, Profile>)]
+    accounts: BTreeMap<String, Map<String, Value>>,
+}
+
+/// The result of a batch.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub(super) struct DeclaredAccounts {
+    /// The names of the new accounts.
+    created: Vec<String>,
+    /// The names of the accounts that have changed.
+    updated: Vec<String>,
+    /// The number of accounts that were already as declared.
+    unchanged: usize,
+    /// The names that cannot be declared. All others were processed.
+    refused: Vec<RefusedName>,
+}
+
+/// A name that cannot be declared.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct RefusedName {
+    /// The name.
+    name: String,
+    /// Error code. Run `tim explain CODE` for details.
+    code: String,
+    /// Error message.
+    detail: String,
+}
+
+/// A room to declare. Omitted fields stay as they are.
+#[derive(Deserialize, ToSchema)]
+#[schema(examples(json!({"topic": "Order 1001", "members": ["name:alice", "name:bob"]})))]
+pub(super) struct RoomDeclaration {
+    /// All members, each as `name:NAME` or as an account ID. Other members are removed.
+    members: Option<Vec<String>>,
+    /// Room topic.
+    topic: Option<String>,
+    /// Cover image.
+    cover: Option<String>,
+    /// Label.
+    label: Option<String>,
+    /// Application-defined room type.
+    kind: Option<i64>,
+    /// Application-defined key-value pairs.
+    extend: Option<BTreeMap<String, String>>,
+}
+
+/// A declared room.
+#[derive(Debug, Serialize, ToSchema)]
+pub(super) struct DeclaredRoom {
+    /// Room ID.
+    room: String,
+    /// The name from the path.
+    name: String,
+    result: DeclarationResult,
+    /// IDs of the members that this request has added.
+    added: Vec<String>,
+    /// IDs of the members that this request has removed.
+    removed: Vec<String>,
+}
+
+fn outcome(change: Change) -> (StatusCode, DeclarationResult) {
+    match change {
+        Change::Created => (StatusCode::CREATED, DeclarationResult::Created),
+        Change::Updated => (StatusCode::OK, DeclarationResult::Updated),
+        Change::Unchanged => (StatusCode::OK, DeclarationResult::Unchanged),
+    }
+}
+
+/// Creates or updates the account of a backend's user.
+///
+/// The name is the subject of the user's JWTs. A new account has no password. The fields of the body replace
+/// those of the profile, and the others stay as they are.
+#[utoipa::path(put, path = "/api/v1/accounts/{account}", tag = "accounts", operation_id = "declareAccount",
+    params(("account" = String, Path, description = "`name:` and your name for the user, 1 to 256 bytes.", example = "name:alice"), Namespace),
+    request_body(content = Profile, example = json!({"nickname": "Alice"})),
+    responses((status = 201, description = "The account is new.", body = DeclaredAccount),
+        (status = 200, description = "The account existed.", body = DeclaredAccount), OrProblem))]
+pub(super) async fn account(
+    caller: Caller<Admin>,
+    Path(account): Path<String>,
+    Params(namespace): Params<Namespace>,
+    Body(profile): Body<Profile>,
+) -> Result<(StatusCode, Json<DeclaredAccount>), Problem> {
+    let service = Arc::clone(&caller.service);
+    let name = names::parse("account", &account)?.to_owned();
+    let domain = namespace.domain.unwrap_or_default();
+    let id = service.accounts.named(&name, &domain)?.id;
+    let wanted = vec![(name.clone(), profile.into())];
+    let work = async move {
+        let declared = service.accounts.declare(&domain, wanted).await?.pop();
+        Ok(declared.ok_or_else(Problem::no_such_account)??)
+    };
+    let (id, change) = caller.change("declare_account", &id, work).await?;
+    let (status, result) = outcome(change);
+    let account = id.to_string();
+    Ok((
+        status,
+        Json(DeclaredAccount {
+            account,
+            name,
+            result,
+        }),
+    ))
+}
+
+/// Creates or updates up to 1000 accounts, like `declareAccount`.
+///
+/// If the request fails, some may have been processed; repeat it.
+#[utoipa::path(put, path = "/api/v1/accounts", tag = "accounts", operation_id = "declareAccounts",
+    params(Namespace), request_body = AccountDeclarations,
+    responses((status = 200, description = "The result for each name.", body = DeclaredAccounts), OrProblem))]
+pub(super) async fn accounts(
+    caller: Caller<Admin>,
+    Params(namespace): Params<Namespace>,
+    Body(given): Body<AccountDeclarations>,
+) -> Result<Json<DeclaredAccounts>, Problem> {
+    let count = given.accounts.len();
+    if count > BATCH_MAX {
+        let observed = format!("{count} accounts; valid: at most {BATCH_MAX}");
+        return Err(Problem::field("accounts", &observed));
+    }
+    let service = Arc::clone(&caller.service);
+    let domain = namespace.domain.unwrap_or_default();
+    let mut wanted = Vec::with_capacity(count);
+    let mut ids = Vec::with_capacity(count);
+    for (name, profile) in given.accounts {
+        names::check("accounts", &name)?;
+        ids.push(service.accounts.named(&name, &domain)?.id);
+        wanted.push((name, body::nested::<Profile>(profile)?.into()));
+    }
+    let work = async move {
+        let all_names: Vec<String> = wanted.iter().map(|(name, _)| name.clone()).collect();
+        let results = service.accounts.declare(&domain, wanted).await?;
+        let mut summary = DeclaredAccounts::default();
+        for (name, result) in all_names.into_iter().zip(results) {
+            match result.map_err(Problem::from) {
+                Ok((_, Change::Created)) => summary.created.push(name),
+                Ok((_, Change::Updated)) => summary.updated.push(name),
+                Ok((_, Change::Unchanged)) => summary.unchanged += 1,
+                // It is not this name's fault, and a repeat may succeed.
+                Err(problem) if problem.status().is_server_error() => return Err(problem),
+                Err(problem) => {
+                    let (code, detail) = problem.told();
+                    summary.refused.push(RefusedName {
+                        name,
+                        code: code.to_owned(),
+                        detail: detail.to_owned(),
+                    });
+                }
+            }
+        }
+        Ok(summary)
+    };
+    Ok(Json(caller.change("declare_accounts", &ids[..], work).await?))
+}
+
+/// Creates or updates a private room that has no founder.
+///
+/// Only the admin API changes its members and details. If the request fails, it may have taken effect in
+/// part; repeat it. It needs feature level 7.
+#[utoipa::path(put, path = "/api/v1/rooms/{room}", tag = "rooms", operation_id = "declareRoom",
+    params(("room" = String, Path, description = "`name:` and your name for the room, 1 to 256 bytes.", example = "name:order-1001"), Namespace),
+    request_body = RoomDeclaration,
+    responses((status = 201, description = "The room is new.", body = DeclaredRoom),
+        (status = 200, description = "The room existed.", body = DeclaredRoom), OrProblem))]
+pub(super) async fn room(
+    caller: Caller<Admin>,
+    Path(room): Path<String>,
+    Params(namespace): Params<Namespace>,
+    Body(given): Body<RoomDeclaration>,
+) -> Result<(StatusCode, Json<DeclaredRoom>), Problem> {
+    let service = Arc::clone(&caller.service);
+    let name = names::parse("room", &room)?.to_owned();
+    let declaration = Declaration {
+        name: name.clone(),
+        tenant: Tenant::new(&namespace.domain.unwrap_or_default()),
+    };
+    let parse = |texts: Vec<String>| {
+        texts
+            .iter()
+            .map(|text| operations::account("members", text))
+            .collect()
+    };
+    let members: Option<Vec<AccountId>> = given.members.map(parse).transpose()?;
+    let profile = RoomProfile {
+        topic: given.topic,
+        cover: given.cover,
+        label: given.label,
+        kind: given.kind,
+        extend: given.extend,
+        extra: None,
+    };
+    let id = tim_node_service::names::room_id(&service.runtime, &name, declaration.tenant.as_str())?;
+    let concerned = Concerned::from(members.as_deref().unwrap_or_default()).room(id.as_str());
+    let work = async move { Ok(service.declare_room(&declaration, profile, members).await?) };
+    let declared = caller.make("declare_room", concerned, work, |concerned, declared| {
+        let removed = declared.members.dismiss.iter();
+        removed.fold(concerned, |all, account| all.account(account.as_str()))
+    });
+    let declared = declared.await?;
+    let (status, result) = outcome(declared.change);
+    let texts = |ids: &[AccountId]| ids.iter().map(AccountId::to_string).collect();
+    let room = DeclaredRoom {
+        room: declared.id.to_string(),
+        name,
+        result,
+        added: texts(&declared.members.admit),
+        removed: texts(&declared.members.dismiss),
+    };
+    Ok((status, Json(room)))
+}

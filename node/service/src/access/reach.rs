@@ -1,0 +1,200 @@
+//! `accounts.reach = "assigned"`: users reach only the people and rooms that a backend has given them.
+//!
+//! A user *knows* the rooms that it has ever been in, the people with whom it has a direct conversation, and
+//! the present and former members of its present rooms. A request can name nothing else, and gets the error
+//! for an ID that does not exist. A user *writes* only to friends and to the present members of its present
+//! rooms. Only administrators create these relations.
+
+use super::AccessControl;
+use super::tenants::names;
+use crate::chat::Chat;
+use crate::command::Command;
+use crate::error::Error;
+use crate::policy::MissingRoom;
+use crate::principal::Principal;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tim_catalogue::protocol::REFUSED_BY_A_RULE;
+use tim_config::Reach;
+use tim_core::conversation::{Operation, Refusal, RoomOperation};
+use tim_core::id::{AccountId, RoomId};
+use tim_node_runtime::expiring::ExpiringCache;
+use tim_store::Listed;
+use tim_wire::ErrorCode;
+use tim_wire::complete::{TimRequest, op};
+
+const SHARED_ROOMS_MAX: u64 = 100_000;
+const SHARED_ROOMS_TTL: Duration = Duration::from_mins(10);
+
+/// For a pair of accounts, the room that they last shared. It is only a hint where to look first.
+pub(super) type SharedRooms = ExpiringCache<(AccountId, AccountId), RoomId>;
+
+pub(super) fn shared_rooms() -> SharedRooms {
+    ExpiringCache::new(SHARED_ROOMS_MAX, SHARED_ROOMS_TTL)
+}
+
+fn refused(action: &str) -> Error {
+    let detail = format!("users cannot {action} (accounts.reach): the application's backend does that");
+    Error::refused(ErrorCode::PermissionDenied, &REFUSED_BY_A_RULE, detail)
+}
+
+impl AccessControl {
+    pub(crate) fn limits_reach(&self) -> bool {
+        self.runtime.config.accounts.reach == Reach::Assigned
+    }
+
+    /// Returns whether the limit applies to a principal.
+    pub(crate) fn limits_reach_of(&self, from: &Principal) -> bool {
+        self.limits_reach() && !from.is_administered && !from.account.is_reserved()
+    }
+
+    /// Refuses a command that would create a relation, or that names something unknown.
+    #[crate::boxed]
+    pub(crate) async fn check_reach_of_command(
+        &self,
+        from: &Principal,
+        command: &Command,
+    ) -> Result<(), Error> {
+        use RoomOperation::{Invite, Join, Pull};
+        match command {
+            Command::CreateRoom { .. } => Err(refused("create rooms")),
+            Command::Membership { operation: Join, .. } => Err(refused("join rooms")),
+            Command::Membership {
+                operation: Pull | Invite,
+                ..
+            } => Err(refused("add members to rooms")),
+            Command::Roster {
+                operation: Operation::AddFriend,
+                ..
+            } => Err(refused("send friend requests")),
+            // The room's home checks membership, and `authorise` a direct message.
+            Command::SendToRoom { .. } | Command::SendDirect { .. } | Command::Relay { .. } => Ok(()),
+            Command::Membership { .. }
+            | Command::Roster { .. }
+            | Command::UpdateRoom { .. }
+            | Command::Notify { .. } => {
+                self.require_known(&from.account, names::of_command(command))
+                    .await
+            }
+        }
+    }
+
+    /// [`Self::check_reach_of_command`] for a request of command 98.
+    #[crate::boxed]
+    pub(crate) async fn check_reach_of_request(
+        &self,
+        from: &Principal,
+        request: &TimRequest,
+        missing_room: MissingRoom,
+    ) -> Result<(), Error> {
+        if request.op == op::CREATE_LINK {
+            return Err(refused("create invitation links"));
+        }
+        let named = names::of_request(&self.runtime.ids, request, missing_room);
+        self.require_known(&from.account, named).await
+    }
+
+    #[crate::boxed]
+    pub(super) async fn require_known(
+        &self,
+        viewer: &AccountId,
+        named: Vec<(Chat, Error)>,
+    ) -> Result<(), Error> {
+        for (chat, missing) in named {
+            let is_known = match chat {
+                Chat::Peer(peer) => !self.known_accounts(viewer, vec![peer]).await?.is_empty(),
+                Chat::Room(room) => self.runtime.databases.room_member(&room, viewer).await?.is_some(),
+            };
+            if !is_known {
+                return Err(missing);
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps the accounts that a viewer knows, in order.
+    #[crate::boxed]
+    pub(crate) async fn known_accounts(
+        &self,
+        viewer: &AccountId,
+        mut accounts: Vec<AccountId>,
+    ) -> Result<Vec<AccountId>, Error> {
+        let databases = &self.runtime.databases;
+        let mut unknown: BTreeSet<AccountId> =
+            accounts.iter().filter(|one| *one != viewer).cloned().collect();
+        if unknown.is_empty() {
+            return Ok(accounts);
+        }
+        for listed in databases.listed(viewer).await? {
+            if let Listed::Direct(peer) = &listed.what {
+                unknown.remove(peer);
+            }
+        }
+        let mut own_rooms = BTreeSet::new();
+        if !unknown.is_empty() {
+            own_rooms.extend(self.accounts.joined_rooms(viewer).await?);
+        }
+        let mut strangers = BTreeSet::new();
+        while let Some(account) = unknown.pop_first() {
+            let Some(room) = self.listed_among(&account, &own_rooms).await?.pop() else {
+                strangers.insert(account);
+                continue;
+            };
+            // A request usually names the members of one room, whom one read then finds.
+            let others: Vec<AccountId> = unknown.iter().cloned().collect();
+            for (other, standing) in others.iter().zip(databases.standings(&room, &others).await?) {
+                if standing.is_member() {
+                    unknown.remove(other);
+                }
+            }
+        }
+        accounts.retain(|account| !strangers.contains(account));
+        Ok(accounts)
+    }
+
+    /// Returns those of `rooms` that an account is in or has been in.
+    #[crate::boxed]
+    pub(super) async fn listed_among(
+        &self,
+        account: &AccountId,
+        rooms: &BTreeSet<RoomId>,
+    ) -> Result<Vec<RoomId>, Error> {
+        if rooms.is_empty() {
+            return Ok(Vec::new());
+        }
+        let listed = self.runtime.databases.listed(account).await?.into_iter();
+        let shared = listed.filter_map(|listed| match listed.what {
+            Listed::Room(room) if rooms.contains(&room) => Some(room),
+            _ => None,
+        });
+        Ok(shared.collect())
+    }
+
+    /// Fails unless two accounts are friends or share a room now.
+    #[crate::boxed]
+    pub(super) async fn require_contact(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
+        let pair = (from.clone(), to.clone());
+        if let Some(room) = self.shared_rooms.get(&pair)
+            && self.are_members(&room, &pair).await?
+        {
+            return Ok(());
+        }
+        if self.accounts.are_friends(from, to).await? {
+            return Ok(());
+        }
+        let own_rooms = self.accounts.joined_rooms(from).await?.into_iter().collect();
+        for room in self.listed_among(to, &own_rooms).await? {
+            if self.are_members(&room, &pair).await? {
+                self.shared_rooms.insert(pair, room);
+                return Ok(());
+            }
+        }
+        Err(Refusal::NotFriends.into())
+    }
+
+    async fn are_members(&self, room: &RoomId, (one, other): &(AccountId, AccountId)) -> Result<bool, Error> {
+        let both = [one.clone(), other.clone()];
+        let standings = self.runtime.databases.standings(room, &both).await?;
+        Ok(standings.iter().all(|standing| standing.is_member()))
+    }
+}

@@ -1,0 +1,176 @@
+//! Changes mirrors: the rooms whose members an external user database or a backend defines.
+//!
+//! Each difference is submitted to the room's home and validated like any other change, so concurrent callers
+//! apply it only once.
+
+use crate::error::Error;
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use tim_core::conversation::{Operation, Refusal, RoomOperation, Submission};
+use tim_core::id::{AccountId, ContentHash, DeviceClass, RoomId};
+use tim_core::placement;
+use tim_core::submit::Outcome;
+use tim_node_runtime::session::Envelope;
+use tim_node_runtime::{Runtime, random};
+use tim_store::{Listed, ListedConversation, Listing};
+use tim_wire::structs::operation;
+use tim_wire::{Tid, TimMessage};
+
+/// Concurrent changes per room, and conversation lists per write: enough for a group commit, and no more than
+/// one caller's share.
+const AT_ONCE: usize = 64;
+
+/// The members to add and to remove.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Difference {
+    pub admit: Vec<AccountId>,
+    pub dismiss: Vec<AccountId>,
+}
+
+impl Difference {
+    /// Both lists must be sorted.
+    pub(crate) fn between(present: &[AccountId], wanted: &[AccountId]) -> Self {
+        let missing = |these: &[AccountId], among: &[AccountId]| {
+            let missing = these.iter().filter(|one| among.binary_search(one).is_err());
+            missing.cloned().collect()
+        };
+        Self {
+            admit: missing(wanted, present),
+            dismiss: missing(present, wanted),
+        }
+    }
+}
+
+/// Returns the part of the difference that no other caller has applied first. Removals come first, so that
+/// they make space in a full room.
+#[crate::boxed]
+pub(crate) async fn change_members(
+    runtime: &Runtime,
+    room: &RoomId,
+    difference: Difference,
+) -> Result<Difference, Error> {
+    let dismiss = each(runtime, room, RoomOperation::Dismiss, difference.dismiss).await?;
+    let mut admit = Vec::new();
+    for accounts in difference.admit.chunks(AT_ONCE) {
+        let listed = listed(runtime, room, accounts).await?;
+        admit.extend(each(runtime, room, RoomOperation::Admit, listed).await?);
+    }
+    Ok(Difference { admit, dismiss })
+}
+
+/// Creates, modifies or cancels a mirror. Returns `false` if it had been created before.
+pub(crate) async fn change_room(
+    runtime: &Runtime,
+    room: &RoomId,
+    operation: RoomOperation,
+    body: Bytes,
+) -> Result<bool, Error> {
+    let sealed = (body, ContentHash::default());
+    submit(runtime, of_system(room, operation, AccountId::system(), sealed)).await
+}
+
+/// Adds the room to the accounts' conversation lists, which are supersets and so are written first. Returns
+/// the accounts without those that are being deleted.
+async fn listed(runtime: &Runtime, room: &RoomId, accounts: &[AccountId]) -> Result<Vec<AccountId>, Error> {
+    let listed = ListedConversation {
+        conversation: placement::room_conversation(room),
+        what: Listed::Room(room.clone()),
+    };
+    let listings = runtime.databases.list_for_each(accounts, &listed).await?;
+    let listed = accounts
+        .iter()
+        .zip(listings)
+        .filter(|(_, listing)| *listing == Listing::Listed);
+    Ok(listed.map(|(account, _)| account.clone()).collect())
+}
+
+/// Returns the accounts for which the operation has changed something, sorted.
+async fn each(
+    runtime: &Runtime,
+    room: &RoomId,
+    operation: RoomOperation,
+    accounts: Vec<AccountId>,
+) -> Result<Vec<AccountId>, Error> {
+    let changes = accounts.into_iter().map(|account| async move {
+        let is_changed = submit(runtime, membership(room, operation, account.clone())).await?;
+        Ok::<_, Error>(is_changed.then_some(account))
+    });
+    let changed: Vec<Option<AccountId>> = futures::stream::iter(changes)
+        .buffer_unordered(AT_ONCE)
+        .try_collect()
+        .await?;
+    let mut changed: Vec<AccountId> = changed.into_iter().flatten().collect();
+    changed.sort_unstable();
+    Ok(changed)
+}
+
+#[crate::boxed]
+async fn submit(runtime: &Runtime, submission: Submission) -> Result<bool, Error> {
+    let operation = submission.operation;
+    match runtime.engine.tell(submission).await {
+        Some(Outcome::Stored { .. }) => Ok(true),
+        // Another caller made the change first.
+        Some(Outcome::Refused(Refusal::AlreadyMember | Refusal::NothingPending | Refusal::Unchanged)) => {
+            Ok(false)
+        }
+        Some(Outcome::Refused(refusal)) => Err(Error::rejected(operation, refusal)),
+        Some(Outcome::Busy) | None => Err(Error::overloaded("too many pending room changes")),
+    }
+}
+
+/// Returns the submission that adds or removes a member, with a notice from the system.
+fn membership(room: &RoomId, operation: RoomOperation, account: AccountId) -> Submission {
+    let mut notice = TimMessage::direct(account.as_str(), operation::BUSINESS);
+    notice.room_tid = Some(Tid::of(room.as_str()));
+    let sealed = Envelope::seal_system(notice, Tid::of(account.as_str()));
+    of_system(room, operation, account, sealed)
+}
+
+fn of_system(
+    room: &RoomId,
+    operation: RoomOperation,
+    concerned: AccountId,
+    (body, content_hash): (Bytes, ContentHash),
+) -> Submission {
+    Submission {
+        key: random::message_key(),
+        conversation: placement::room_conversation(room),
+        sender: AccountId::system(),
+        peer: concerned,
+        sender_class: DeviceClass(0),
+        operation: Operation::Room(operation),
+        client_id: None,
+        content_hash,
+        attempt: 1,
+        vouched: false,
+        key_epoch: None,
+        body,
+        replicated: None,
+        federated: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn difference_lists_members_to_add_and_remove() {
+        let accounts = |names: &[&str]| -> Vec<AccountId> {
+            names.iter().map(|name| AccountId::new(name).unwrap()).collect()
+        };
+        let difference = |present: &[&str], wanted: &[&str]| {
+            let found = Difference::between(&accounts(present), &accounts(wanted));
+            (found.admit, found.dismiss)
+        };
+        assert_eq!(
+            difference(&["a", "b", "d"], &["b", "c", "d", "e"]),
+            (accounts(&["c", "e"]), accounts(&["a"]))
+        );
+        assert_eq!(difference(&[], &["a"]), (accounts(&["a"]), accounts(&[])));
+        assert_eq!(
+            difference(&["a", "b"], &["a", "b"]),
+            (accounts(&[]), accounts(&[]))
+        );
+    }
+}

@@ -1,0 +1,699 @@
+//! A backend uses its own names for users and rooms, stores no IDs, and can repeat any request.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::backend::{self, named};
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::person::{business_request, code, nodes_query, refusal};
+use crate::support::raw::{Raw, auth};
+use crate::support::receiver::Receiver;
+use crate::support::{TestCluster, eventually, http, sqlite};
+use futures::StreamExt as _;
+use futures::future::{join, join_all};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use tim_config::Role;
+use tim_wire::structs::{business, node_kind};
+use tim_wire::{Command, TimAuth, TimReq};
+
+const NULL: Value = Value::Null;
+
+async fn call(it: &Administered, token: &str, what: (&str, &str), body: Value, status: u16) -> Value {
+    let (found, response) = it.call(0, token, what, body).await;
+    assert_eq!(found, status, "{what:?}: {response}");
+    response
+}
+
+async fn api(it: &Administered, method: &str, path: &str, body: Value, status: u16) -> Value {
+    call(it, &it.admin, (method, path), body, status).await
+}
+
+/// Returns the names of the accounts in a field of a response.
+fn names_in(response: &Value, field: &str) -> BTreeSet<String> {
+    let name = |id: &Value| {
+        response["accountNames"][id.as_str().unwrap()]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    response[field].as_array().unwrap().iter().map(name).collect()
+}
+
+fn set(names: &[&str]) -> BTreeSet<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+fn batch<'a>(names: impl IntoIterator<Item = &'a String>) -> Value {
+    let profiles = names
+        .into_iter()
+        .map(|name| (name.clone(), json!({"nickname": name})));
+    json!({"accounts": Value::Object(profiles.collect())})
+}
+
+fn members<'a>(names: impl IntoIterator<Item = &'a String>) -> Value {
+    names.into_iter().map(|name| format!("name:{name}")).collect()
+}
+
+#[tim_macros::scenario]
+async fn any_subject_is_a_name_with_every_kind_of_id() {
+    let long = "é".repeat(128);
+    let hashed = format!("~{}", "0".repeat(32));
+    let subjects = set(&[
+        "alice",
+        "auth0|1",
+        "a/b c?d#e%41+",
+        "..",
+        "名前",
+        "name:x",
+        "me",
+        &long,
+        &hashed,
+    ]);
+    for ids in ["derived", "keyed", "names"] {
+        let it = backend::start(1, &format!("[accounts]\nids = \"{ids}\"\n")).await;
+        let mut sessions = Vec::new();
+        for subject in &subjects {
+            let path = format!("/accounts/{}", named(subject));
+            let declared = api(&it, "PUT", &path, json!({"nickname": subject}), 201).await;
+            assert_eq!(declared["name"], *subject);
+            let profile = api(&it, "GET", &format!("{path}/profile"), NULL, 200).await;
+            assert_eq!(profile, json!({"nickname": subject}), "{ids}");
+            let (session, ack) = Raw::attempt(it.cluster.port(0), &backend::login(subject, 60)).await;
+            assert_eq!(ack.n.as_deref(), declared["account"].as_str(), "{ids}: {subject}");
+            sessions.push(session);
+        }
+        let name = "orders/1001 ü";
+        let room = format!("/rooms/{}", named(name));
+        let declared = api(&it, "PUT", &room, json!({"members": members(&subjects)}), 201).await;
+        assert_eq!(names_in(&declared, "added"), subjects, "{ids}");
+
+        let message =
+            json!({"id": 1, "room": format!("name:{name}"), "text": "hello", "mentions": ["name:alice"]});
+        api(
+            &it,
+            "POST",
+            &format!("/accounts/{}/messages", named("auth0|1")),
+            message,
+            201,
+        )
+        .await;
+        for session in &mut sessions {
+            session.ask_offline().await;
+            session.skip_to_text("hello").await;
+        }
+        let history = api(&it, "GET", &format!("{room}/history"), NULL, 200).await;
+        let from = history["messages"][0]["from"].as_str().unwrap();
+        assert_eq!(history["accountNames"], json!({from: "auth0|1"}), "{ids}");
+        let rooms = api(&it, "GET", "/accounts/name:alice/rooms", NULL, 200).await;
+        assert_eq!(
+            rooms["roomNames"],
+            json!({declared["room"].as_str().unwrap(): name})
+        );
+
+        // A request without a name gets the response of earlier versions, unless it asks for names.
+        let by_id = format!("/rooms/{}/members", declared["room"].as_str().unwrap());
+        assert_eq!(api(&it, "GET", &by_id, NULL, 200).await.get("accountNames"), None);
+        let listed = api(&it, "GET", &format!("{by_id}?names=true"), NULL, 200).await;
+        assert_eq!(names_in(&listed, "accounts"), subjects, "{ids}");
+    }
+}
+
+#[tim_macros::scenario]
+async fn id_that_begins_like_a_name_keeps_working_and_takes_no_other_account() {
+    let it = Administered::start(1, "[accounts]\nids = \"names\"\n").await;
+    let body = json!({"name": "name:alice", "password": "secret", "displayName": "Literal"});
+    api(&it, "POST", "/accounts", body, 201).await;
+    let nickname = async |account: &str, status: u16| {
+        api(&it, "GET", &format!("/accounts/{account}/profile"), NULL, status).await["nickname"].clone()
+    };
+    assert_eq!(nickname("name:alice", 200).await, "Literal");
+    api(
+        &it,
+        "PUT",
+        "/accounts/name:alice",
+        json!({"nickname": "Alice"}),
+        201,
+    )
+    .await;
+    nickname("name:alice", 400).await;
+    assert_eq!(nickname("name:name:alice", 200).await, "Literal");
+    assert_eq!(nickname("alice", 200).await, "Alice");
+}
+
+#[tim_macros::scenario]
+async fn declarations_report_what_changed_and_a_repeat_writes_no_row() {
+    let it = backend::start(1, "").await;
+    let names: BTreeSet<String> = (0..20).map(|number| format!("user{number}")).collect();
+    let room = json!({"topic": "Order 1", "members": members(&names)});
+    let accounts = api(&it, "PUT", "/accounts", batch(&names), 200).await;
+    assert_eq!(
+        accounts,
+        json!({"created": names, "updated": [], "unchanged": 0, "refused": []})
+    );
+    let created = api(&it, "PUT", "/rooms/name:order", room.clone(), 201).await;
+    assert_eq!(created["result"], "created");
+
+    // Every write encrypts its row anew, so equal bytes mean that none took place.
+    let rows = || {
+        let mut rows = BTreeSet::new();
+        for database in ["d0", "d1"] {
+            let file = it.cluster.directory.path().join(format!("data/{database}.db"));
+            for table in [
+                "account",
+                "room",
+                "room_member",
+                "conversation",
+                "message",
+                "account_conversation",
+            ] {
+                for row in sqlite::query(&file, &format!("SELECT * FROM tim_{table}")) {
+                    rows.insert((table, Vec::from_iter(row.into_iter().map(|cell| cell.bytes))));
+                }
+            }
+        }
+        rows
+    };
+    let before = rows();
+    assert!(before.len() > 4 * names.len(), "{}", before.len());
+    assert_eq!(
+        api(&it, "PUT", "/accounts", batch(&names), 200).await["unchanged"],
+        names.len()
+    );
+    assert_eq!(
+        api(&it, "PUT", "/accounts/name:user0", json!({}), 200).await["result"],
+        "unchanged"
+    );
+    let repeated = api(&it, "PUT", "/rooms/name:order", room, 200).await;
+    assert_eq!(
+        (&repeated["result"], &repeated["room"]),
+        (&json!("unchanged"), &created["room"])
+    );
+    assert_eq!(rows().symmetric_difference(&before).count(), 0);
+
+    let changed = api(&it, "PUT", "/accounts/name:user0", json!({"cover": "a.png"}), 200).await;
+    assert_eq!(changed["result"], "updated");
+    assert!(rows() != before);
+    api(&it, "PUT", "/accounts/name:new", json!({}), 201).await;
+    let mut wanted = names.clone();
+    wanted.remove("user1");
+    wanted.insert("new".to_owned());
+    let changed = api(
+        &it,
+        "PUT",
+        "/rooms/name:order",
+        json!({"members": members(&wanted)}),
+        200,
+    )
+    .await;
+    assert_eq!(
+        [names_in(&changed, "added"), names_in(&changed, "removed")],
+        [set(&["new"]), set(&["user1"])]
+    );
+    let changed = api(&it, "PUT", "/rooms/name:order", json!({"label": "late"}), 200).await;
+    assert_eq!(changed["result"], "updated");
+    let found = api(&it, "GET", "/rooms/name:order", NULL, 200).await;
+    let fields = ["topic", "label", "members", "private", "founder"].map(|field| &found[field]);
+    assert_eq!(json!(fields), json!(["Order 1", "late", 20, true, null]));
+}
+
+#[tim_macros::scenario]
+async fn declared_room_is_changed_only_by_the_admin_api_until_it_is_deleted() {
+    let it = backend::start(1, "").await;
+    api(&it, "PUT", "/accounts", batch(&set(&["alice", "bob"])), 200).await;
+    let room = api(
+        &it,
+        "PUT",
+        "/rooms/name:order",
+        json!({"members": ["name:alice"]}),
+        201,
+    )
+    .await;
+    let room = room["room"].as_str().unwrap();
+    let mut outsider = Raw::logged_in(it.cluster.port(0), &backend::login("bob", 60)).await;
+    let join_request = TimReq {
+        req_str: Some(String::new()),
+        ..business_request(business::ADD_ROOM, room, None)
+    };
+    assert_eq!(outsider.is_refused(Command::Business, &join_request).await, 4105);
+
+    let by_name = nodes_query(node_kind::ROOM_INFO, &["name:order", "name:other"]);
+    let mut member = Raw::logged_in(it.cluster.port(0), &backend::login("alice", 60)).await;
+    for (client, expected) in [(&mut member, vec![room]), (&mut outsider, vec![])] {
+        let found = client.query(&by_name).await.roommap.unwrap_or_default();
+        assert_eq!(Vec::from_iter(found.keys()), expected);
+    }
+
+    for (method, path, body, status) in [
+        ("PUT", "/members/name:bob", NULL, 204),
+        ("PUT", "/members/name:bob", NULL, 204),
+        ("PUT", "/members/name:unknown", NULL, 404),
+        ("DELETE", "/members/name:alice", NULL, 204),
+        ("DELETE", "/members/name:alice", NULL, 204),
+        ("PUT", "/banned/name:bob", NULL, 409),
+        ("PUT", "/muted/name:bob", json!({"seconds": 60}), 204),
+        ("PATCH", "", json!({"topic": "New"}), 204),
+        ("PATCH", "", json!({"managers": ["name:bob"]}), 400),
+        (
+            "PUT",
+            "",
+            json!({"members": ["name:bob", "name:unknown"], "topic": "Lost"}),
+            404,
+        ),
+        ("DELETE", "", NULL, 409),
+    ] {
+        api(&it, method, &format!("/rooms/name:order{path}"), body, status).await;
+    }
+    let listed = api(&it, "GET", "/rooms/name:order/members", NULL, 200).await;
+    assert_eq!(names_in(&listed, "accounts"), set(&["bob"]));
+    assert_eq!(
+        api(&it, "GET", "/rooms/name:order", NULL, 200).await["topic"],
+        "New"
+    );
+
+    api(&it, "DELETE", "/rooms/name:order?removeMembers=true", NULL, 204).await;
+    api(&it, "GET", "/rooms/name:order", NULL, 404).await;
+    api(
+        &it,
+        "PUT",
+        "/rooms/name:order",
+        json!({"members": ["name:alice"]}),
+        409,
+    )
+    .await;
+    api(&it, "DELETE", "/accounts/name:alice", NULL, 202).await;
+    api(&it, "PUT", "/accounts/name:alice", json!({}), 409).await;
+    let both = api(&it, "PUT", "/accounts", batch(&set(&["alice", "bob"])), 200).await;
+    assert_eq!(
+        (&both["refused"][0]["name"], &both["unchanged"]),
+        (&json!("alice"), &json!(1))
+    );
+
+    let too_long = format!("/accounts/name:{}", "x".repeat(257));
+    for (path, body, field) in [
+        ("/accounts/alice", json!({}), "account"),
+        ("/accounts/name:", json!({}), "account"),
+        (&too_long, json!({}), "account"),
+        ("/accounts", json!({"accounts": {"": {}}}), "accounts"),
+        (
+            "/accounts",
+            json!({"accounts": {"a": {"nickName": "A"}}}),
+            "nickName",
+        ),
+        ("/rooms/order", json!({}), "room"),
+        ("/rooms/name:other", json!({"members": ["name:"]}), "members"),
+    ] {
+        assert_eq!(api(&it, "PUT", path, body, 400).await["field"], field, "{path}");
+    }
+}
+
+#[tim_macros::scenario]
+async fn equal_declarations_race_on_three_nodes_while_one_is_killed() {
+    let mut it = backend::start(3, "").await;
+    let names: BTreeSet<String> = (0..150).map(|number| format!("user{number}")).collect();
+    let declared =
+        join_all((0..3).map(|node| it.call(node, &it.admin, ("PUT", "/accounts"), batch(&names)))).await;
+    let created = declared
+        .iter()
+        .map(|(_, one)| one["created"].as_array().unwrap().len());
+    assert_eq!(created.sum::<usize>(), names.len());
+
+    let body = json!({"topic": "Race", "members": members(&names)}).to_string();
+    let bearer = format!("Bearer {}", it.admin);
+    let ports = Vec::from_iter(it.cluster.nodes.iter().map(|node| node.admin_port));
+    let put = async |port: u16| {
+        let what = ("PUT", "/api/v1/rooms/name:race");
+        http::request_with(port, what, &[("Authorization", &bearer)], body.as_bytes()).await
+    };
+    let kill_halfway = async {
+        let count = loop {
+            let count = it.get(0, "/rooms/name:race").await.1["members"]
+                .as_u64()
+                .unwrap_or(0);
+            if count > 0 {
+                break count;
+            }
+            // Virtual time passes only while every task waits.
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+        };
+        it.cluster.kill(2);
+        count
+    };
+    let (_, count_at_kill) = join(join_all(ports.iter().copied().map(&put)), kill_halfway).await;
+    assert!(count_at_kill < 150);
+    for port in &ports[..2] {
+        let succeeds = async || put(*port).await.is_ok_and(|(status, _)| status == 200);
+        eventually("a repeat succeeds", succeeds).await;
+    }
+
+    let listed = api(&it, "GET", "/rooms/name:race/members?limit=200", NULL, 200).await;
+    assert_eq!(names_in(&listed, "accounts"), names);
+    let rooms = api(&it, "GET", "/rooms", NULL, 200).await;
+    assert_eq!(rooms["rooms"].as_array().unwrap().len(), 1, "{rooms}");
+    assert_eq!(rooms["rooms"][0]["members"], names.len());
+}
+
+#[tim_macros::scenario]
+async fn names_belong_to_a_tenant_and_end_with_it() {
+    let [shop, bank] =
+        ["shop", "bank"].map(|name| tim_node_admin::new_token(name, Role::Admin).of_tenant(Some(name)));
+    let tokens = format!("{}{}", shop.lines, bank.lines).replace("[[tokens]]", "[[admin.tokens]]");
+    let it = Administered::start(1, &format!("{tokens}[tenants]\nenabled = true\n")).await;
+    let mut rooms = Vec::new();
+    for token in [&shop.token, &bank.token] {
+        call(&it, token, ("PUT", "/accounts/name:alice"), json!({}), 201).await;
+        let members = json!({"members": ["name:alice"]});
+        rooms.push(call(&it, token, ("PUT", "/rooms/name:order"), members, 201).await);
+        let message = json!({"id": 1, "room": "name:order", "text": "hello"});
+        call(
+            &it,
+            token,
+            ("POST", "/accounts/name:alice/messages"),
+            message,
+            201,
+        )
+        .await;
+    }
+    let foreign_room = format!("/rooms/{}", rooms[1]["room"].as_str().unwrap());
+    call(&it, &shop.token, ("GET", &foreign_room), NULL, 404).await;
+    call(
+        &it,
+        &shop.token,
+        ("GET", "/rooms/name:order?domain=bank"),
+        NULL,
+        403,
+    )
+    .await;
+    call(
+        &it,
+        &shop.token,
+        ("PUT", "/rooms/name:order?domain=bank"),
+        json!({}),
+        403,
+    )
+    .await;
+    let foreign_members = json!({"members": rooms[1]["added"]});
+    call(
+        &it,
+        &shop.token,
+        ("PUT", "/rooms/name:order"),
+        foreign_members.clone(),
+        404,
+    )
+    .await;
+    api(&it, "PUT", "/rooms/name:order?domain=shop", foreign_members, 404).await;
+    api(&it, "GET", "/rooms/name:order", NULL, 404).await;
+    let listed = api(&it, "GET", "/rooms/name:order/members?domain=bank", NULL, 200).await;
+    assert_eq!(listed["accounts"], rooms[1]["added"]);
+
+    let summary = async |token: &str| call(&it, token, ("GET", "/tenants/summary"), NULL, 200).await;
+    assert_eq!(summary(&shop.token).await["rooms"], 1);
+    let mut path = "/tenants/export".to_owned();
+    let mut exported = String::new();
+    loop {
+        let page = call(&it, &shop.token, ("GET", &path), NULL, 200).await;
+        exported += &page.to_string().replace('\\', "");
+        let Some(next) = page["next"].as_str() else { break };
+        path = format!("/tenants/export?after={next}");
+    }
+    assert!(
+        exported.contains(&format!("\"founder\":{}", rooms[0]["added"][0])),
+        "{exported}"
+    );
+    assert!(exported.contains("hello"), "{exported}");
+
+    let erasure = ("POST", "/tenants/erasure");
+    assert_eq!(
+        call(&it, &shop.token, erasure, json!({"confirm": "shop"}), 200).await["begun"],
+        2
+    );
+    assert_eq!(summary(&shop.token).await["rooms"], 0);
+    assert_eq!(summary(&bank.token).await["rooms"], 1);
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn room_declared_in_two_separated_data_centres_is_one_room() {
+    let token = tim_node_admin::new_token("backend", Role::Admin);
+    let mut sites = Deployment::prepare(&[1, 1]);
+    for site in [EAST, WEST] {
+        sites[site].extra = token.lines.replace("[[tokens]]", "[[admin.tokens]]");
+    }
+    sites.run_all().await;
+    let call = async |site: usize, method: &str, path: &str, body: Value| {
+        sites[site]
+            .admin_call(0, &token.token, (method, path), body)
+            .await
+    };
+    let names = set(&["alice", "bob"]);
+    assert_eq!(
+        call(EAST, "PUT", "/accounts", batch(&names)).await.1["created"],
+        json!(names)
+    );
+    assert_eq!(
+        call(WEST, "PUT", "/accounts", batch(&names)).await.1["unchanged"],
+        2
+    );
+
+    sites.cut(EAST, WEST);
+    for site in [EAST, WEST] {
+        let room = json!({"topic": "Order", "members": members(&names)});
+        assert_eq!(call(site, "PUT", "/rooms/name:order", room).await.0, 201);
+    }
+    let change = json!({"label": "late", "members": ["name:alice"]});
+    assert_eq!(call(WEST, "PUT", "/rooms/name:order", change).await.0, 200);
+    sites.heal(EAST, WEST);
+    eventually("the change arrives", async || {
+        let (_, room) = call(EAST, "GET", "/rooms/name:order", NULL).await;
+        room["label"] == "late" && room["members"] == 1
+    })
+    .await;
+    let (_, listed) = call(EAST, "GET", "/rooms/name:order/members", NULL).await;
+    assert_eq!(names_in(&listed, "accounts"), set(&["alice"]));
+
+    assert_eq!(
+        call(EAST, "DELETE", "/rooms/name:order?removeMembers=true", NULL)
+            .await
+            .0,
+        204
+    );
+    let is_deleted = async || call(WEST, "GET", "/rooms/name:order", NULL).await.0 == 404;
+    eventually("the deletion arrives", is_deleted).await;
+    assert_eq!(call(WEST, "PUT", "/rooms/name:order", json!({})).await.0, 409);
+}
+
+#[tim_macros::scenario]
+async fn room_is_not_declared_while_an_older_node_could_misread_it() {
+    let it = backend::start(1, "[upgrade]\nhold_feature_level = 6\n").await;
+    api(&it, "PUT", "/accounts/name:alice", json!({}), 201).await;
+    let refused = api(&it, "PUT", "/rooms/name:order", json!({}), 409).await;
+    assert!(
+        refused["detail"].as_str().unwrap().contains("level 7"),
+        "{refused}"
+    );
+}
+
+#[tim_macros::scenario]
+async fn webhooks_carry_the_names() {
+    let receiver = Receiver::start().await;
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    let secret = cluster.directory.path().join("webhook.secret");
+    std::fs::write(&secret, "a secret of the two").unwrap();
+    let webhooks = format!(
+        "[accounts]\nids = \"keyed\"\n[webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = {secret:?}\ninclude_names = true\n",
+        receiver.port
+    );
+    let it = Administered::start_on(cluster, &webhooks).await;
+    let names = set(&["alice", "bob"]);
+    api(&it, "PUT", "/accounts", batch(&names), 200).await;
+    api(
+        &it,
+        "PUT",
+        "/rooms/name:order",
+        json!({"members": members(&names)}),
+        201,
+    )
+    .await;
+    let message = json!({"id": 1, "room": "name:order", "text": "hello"});
+    api(&it, "POST", "/accounts/name:alice/messages", message, 201).await;
+    let find = |field: &str, value: &str| receiver.events().into_iter().find(|event| event[field] == value);
+    let name = |event: &Value, kind: &str, id: &Value| event[kind][id.as_str().unwrap()].clone();
+
+    receiver
+        .until("the message", |_| find("type", "message.sent").is_some())
+        .await;
+    let sent = find("type", "message.sent").unwrap();
+    assert_eq!(name(&sent, "accountNames", &sent["message"]["from"]), "alice");
+    assert_eq!(
+        name(&sent, "accountNames", &sent["offlineRecipients"][0]["account"]),
+        "bob"
+    );
+    assert_eq!(name(&sent, "roomNames", &sent["message"]["room"]), "order");
+    api(&it, "DELETE", "/rooms/name:order?removeMembers=true", NULL, 204).await;
+    receiver
+        .until("the end", |_| find("change", "cancelled").is_some())
+        .await;
+    for change in ["created", "joined", "left", "cancelled"] {
+        let event = find("change", change).unwrap();
+        assert_eq!(name(&event, "roomNames", &event["room"]), "order", "{change}");
+    }
+}
+
+#[tim_macros::scenario]
+async fn request_with_an_idempotency_key_creates_once() {
+    let it = Administered::start(2, "").await;
+    let bearer = format!("Bearer {}", it.admin);
+    let post = async |node: usize, key: &str, path: &str, body: &Value| {
+        let headers = [("Authorization", bearer.as_str()), ("Idempotency-Key", key)];
+        let port = it.cluster.nodes[node].admin_port;
+        let what = ("POST", &*format!("/api/v1{path}"));
+        let (status, body) = http::request_with(port, what, &headers, body.to_string().as_bytes())
+            .await
+            .unwrap();
+        (status, serde_json::from_slice::<Value>(&body).unwrap())
+    };
+    let twice = async |path: &str, body: Value| {
+        let (one, other) = join(post(0, "one", path, &body), post(1, "one", path, &body)).await;
+        assert!(one.0 < 300 && other.0 < 300, "{path}: {one:?} {other:?}");
+        assert_eq!(one.1, other.1, "{path}");
+        one.1
+    };
+    twice("/accounts", json!({"name": "alice", "password": "secret"})).await;
+    let other_password = json!({"name": "alice", "password": "other"});
+    assert_eq!(post(0, "one", "/accounts", &other_password).await.0, 409);
+    let room = json!({"founder": "name:alice", "topic": "Once"});
+    let first = twice("/rooms", room.clone()).await;
+    assert_ne!(post(0, "two", "/rooms", &room).await.1["room"], first["room"]);
+    let rooms = api(&it, "GET", "/accounts/name:alice/rooms", NULL, 200).await;
+    assert_eq!(rooms["rooms"].as_array().unwrap().len(), 2);
+
+    let message = json!({"room": first["room"], "text": "once"});
+    twice("/accounts/name:alice/messages", message.clone()).await;
+    assert_eq!(
+        api(&it, "POST", "/accounts/name:alice/messages", message, 400).await["field"],
+        "id"
+    );
+    twice(
+        "/system-messages",
+        json!({"accounts": ["name:alice"], "text": "notice"}),
+    )
+    .await;
+    let login = TimAuth {
+        domain: None,
+        ..auth("alice", "secret")
+    };
+    let texts = Raw::logged_in(it.cluster.port(0), &login)
+        .await
+        .offline_texts()
+        .await;
+    assert_eq!(texts.iter().filter(|text| *text == "notice").count(), 1);
+}
+
+#[tim_macros::scenario]
+async fn message_for_one_member_counts_only_in_its_total_of_unread_messages() {
+    let it = backend::start(1, backend::APP_PROFILE).await;
+    api(
+        &it,
+        "PUT",
+        "/accounts",
+        batch(&set(&["alice", "bob", "shop", "outsider"])),
+        200,
+    )
+    .await;
+    let send =
+        async |body: Value, status: u16| api(&it, "POST", "/accounts/name:shop/messages", body, status).await;
+    // More than a page of the conversation list.
+    let rooms = (1..=101).map(async |number| {
+        let room = format!("name:{number}");
+        let names = json!({"members": ["name:alice", "name:bob", "name:shop"]});
+        api(&it, "PUT", &format!("/rooms/{room}"), names, 201).await;
+        send(json!({"id": number, "room": room, "text": "all"}), 201).await;
+    });
+    futures::stream::iter(rooms)
+        .for_each_concurrent(8, |room| room)
+        .await;
+    send(
+        json!({"id": 200, "room": "name:1", "text": "you", "mentions": ["name:alice"]}),
+        201,
+    )
+    .await;
+    send(
+        json!({"id": 201, "room": "name:1", "peer": "name:alice", "text": "private"}),
+        201,
+    )
+    .await;
+    send(
+        json!({"id": 202, "room": "name:1", "peer": "name:outsider", "text": "private"}),
+        409,
+    )
+    .await;
+    api(
+        &it,
+        "PATCH",
+        "/accounts/name:alice/rooms/name:2/conversation",
+        json!({"muted": true}),
+        204,
+    )
+    .await;
+
+    let unread =
+        async |name: &str| api(&it, "GET", &format!("/accounts/name:{name}/unread"), NULL, 200).await;
+    assert_eq!(
+        unread("alice").await,
+        json!({"messages": 102, "conversations": 101, "mutedMessages": 1, "mentions": 1})
+    );
+    assert_eq!(
+        unread("bob").await,
+        json!({"messages": 102, "conversations": 101, "mutedMessages": 0, "mentions": 0})
+    );
+    let history = api(&it, "GET", "/rooms/name:1/history", NULL, 200).await;
+    assert!(!history.to_string().contains("private"), "{history}");
+    let history = api(&it, "GET", "/accounts/name:alice/history/name:shop", NULL, 200).await;
+    assert_eq!(history["messages"][0]["text"], "private");
+    api(&it, "GET", "/accounts/name:nobody/unread", NULL, 404).await;
+}
+
+#[tim_macros::scenario]
+async fn app_profile_admits_declared_users_by_jwt_on_several_devices() {
+    let it = backend::start(1, backend::APP_PROFILE).await;
+    let port = it.cluster.port(0);
+    let info = async |login: &TimAuth| {
+        let (_, ack) = Raw::attempt(port, login).await;
+        (
+            code(&ack),
+            ack.error.and_then(|error| error.info).unwrap_or_default(),
+        )
+    };
+    let (number, undeclared) = info(&backend::login("alice", 60)).await;
+    assert!(
+        number == Some(4115) && undeclared.contains("PUT /accounts/name:"),
+        "{undeclared}"
+    );
+    api(&it, "PUT", "/accounts/name:alice", json!({}), 201).await;
+    let mut devices = Vec::new();
+    for _ in 0..3 {
+        devices.push(Raw::logged_in(port, &backend::login("alice", 60)).await);
+    }
+    for device in &mut devices {
+        device.ping().await;
+    }
+
+    let (number, expired) = info(&backend::login("alice", -3_600)).await;
+    assert!(number == Some(4115) && expired.contains("exp is"), "{expired}");
+    // Without the issuer's signature, nothing about the token or its user is reported.
+    let mut forged = Vec::new();
+    for (subject, seconds) in [("alice", 60), ("alice", -3_600), ("nobody", 60)] {
+        forged.push(info(&backend::login_signed_with("another key", subject, seconds)).await);
+    }
+    assert!(
+        forged
+            .iter()
+            .all(|one| *one == (Some(4115), "error token".to_owned())),
+        "{forged:?}"
+    );
+
+    it.register("bob").await;
+    let (_, ack) = Raw::attempt(port, &auth("bob", "secret")).await;
+    refusal(&ack);
+    assert!(format!("{ack:?}").contains("accounts.password_login"), "{ack:?}");
+}

@@ -1,0 +1,46 @@
+//! An application's backend, which signs its users' JWTs with a shared secret.
+
+use super::TestCluster;
+use super::administered::Administered;
+use super::messenger::messenger_auth;
+use jsonwebtoken::{EncodingKey, Header};
+use serde_json::json;
+use tim_wire::{TimAuth, Token};
+
+pub const APP_PROFILE: &str = "[security]\nprofile = \"app\"\n";
+const SECRET: &str = "the backend and the nodes know this secret";
+
+/// Starts a cluster that accepts the backend's tokens. `more` has further sections.
+pub async fn start(nodes: usize, more: &str) -> Administered {
+    let cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
+    let file = cluster.directory.path().join("jwt.secret");
+    std::fs::write(&file, SECRET).unwrap();
+    let jwt = format!(
+        "[accounts.jwt]\nissuer = \"shop\"\naudience = \"chat\"\nalgorithms = [\"HS256\"]\nsecret_file = {file:?}\n"
+    );
+    Administered::start_on(cluster, &format!("{more}{jwt}")).await
+}
+
+/// Returns a login with a token that expires in `seconds`.
+pub fn login(subject: &str, seconds: i64) -> TimAuth {
+    login_signed_with(SECRET, subject, seconds)
+}
+
+pub fn login_signed_with(secret: &str, subject: &str, seconds: i64) -> TimAuth {
+    let now = tim_environment::clock::unix_time().as_secs().cast_signed();
+    let claims = json!({"iss": "shop", "aud": "chat", "sub": subject, "exp": now + seconds});
+    let key = EncodingKey::from_secret(secret.as_bytes());
+    TimAuth {
+        token: Some(Token::Text(
+            jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap(),
+        )),
+        extend: messenger_auth("", None).extend,
+        ..TimAuth::default()
+    }
+}
+
+/// Returns `name:NAME` as a segment of a path.
+pub fn named(name: &str) -> String {
+    let escaped: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
+    format!("name:{escaped}")
+}
