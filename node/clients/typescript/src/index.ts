@@ -25,6 +25,7 @@ export type {
   PushInfo,
   RoomInvitation,
 } from "./extension.ts";
+export { findRoom } from "./find_room.ts";
 export type { ForwardOptions } from "./forward.ts";
 export { type Account, type HttpOptions, register, requestToken } from "./http.ts";
 export type { Report, ReportReason } from "./management.ts";

@@ -28,6 +28,14 @@ test("it opens without a network, with its list, messages, draft and outbox", as
   assert.equal(timeline.getSnapshot().items, snapshot.items);
 });
 
+test("a draft reaches the subscribers at once, as a controlled text field needs", async (context) => {
+  const { timeline } = await open(context, gatedStorage());
+  const seen = [];
+  timeline.subscribe(() => seen.push(timeline.getSnapshot().draft));
+  timeline.setDraft("ni");
+  assert.deepEqual(seen, ["ni"]);
+});
+
 test("a delivery is stored before it is confirmed, and a message before it is sent", async (context) => {
   const storage = gatedStorage();
   const { socket, timeline, deliver, sent, frame } = await open(context, storage);

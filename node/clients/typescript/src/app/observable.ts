@@ -59,8 +59,13 @@ export class Computed<Snapshot extends object> implements Observable<Snapshot> {
     this.#isNotifying = true;
     void Promise.resolve().then(() => {
       this.#isNotifying = false;
-      for (const { listener } of [...this.#listeners]) (async () => listener())().catch(console.error);
+      this.notify();
     });
+  }
+
+  /** Calls the listeners now. React resets a controlled field whose value has not changed by the end of its event. */
+  notify(): void {
+    for (const { listener } of [...this.#listeners]) (async () => listener())().catch(console.error);
   }
 }
 

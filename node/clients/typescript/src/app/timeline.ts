@@ -66,6 +66,7 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   refresh(): void;
   /** Marks the messages up to `mid`, by default the last item, as read. Offline, the position is stored and sent later. */
   markRead(mid?: number): Promise<void>;
+  /** Notifies the subscribers before it returns, so that a text field can be bound to `draft`. */
   setDraft(text: string, targets?: DraftTargets): void;
   /** Call it on each keystroke. */
   sendTyping(): void;

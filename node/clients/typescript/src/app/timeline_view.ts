@@ -215,6 +215,7 @@ export class TimelineView implements Timeline {
   setDraft(text: string, targets?: DraftTargets): void {
     this.#host.drafts.set(this.#chat, text, targets);
     this.#snapshot.changed();
+    this.#snapshot.notify();
   }
 
   setTyping(account: string, isTyping: boolean): void {

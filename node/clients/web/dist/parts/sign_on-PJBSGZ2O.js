@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-A2PHPED2.js";import"./chunk-LZZMTMVT.js";import"./chunk-MG4BWNTG.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
