@@ -1,5 +1,7 @@
 //! The partition map: which database holds which slots, and the epoch of each range.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::id::{DatabaseName, Epoch, Slot};
@@ -50,6 +52,8 @@ pub enum BadMap {
 pub struct PartitionMap {
     ranges: Vec<Range>,
     version: u64,
+    #[serde(skip)]
+    n_databases: usize,
 }
 
 /// A serialised map before validation.
@@ -86,7 +90,13 @@ impl PartitionMap {
         if let Some(range) = ranges.iter().find(|range| range.from.0 >= SLOT_COUNT) {
             return Err(BadMap::Beyond(range.from));
         }
-        Ok(Self { ranges, version })
+        let mut map = Self {
+            ranges,
+            version,
+            n_databases: 0,
+        };
+        map.n_databases = map.databases().len();
+        Ok(map)
     }
 
     /// Divides all slots equally among the databases, in their order. Every range is at epoch 1.
@@ -180,13 +190,15 @@ impl PartitionMap {
     /// Returns the distinct databases, in the order of their first range.
     #[must_use]
     pub fn databases(&self) -> Vec<&DatabaseName> {
-        let mut found: Vec<&DatabaseName> = Vec::new();
-        for range in &self.ranges {
-            if !found.contains(&&range.database) {
-                found.push(&range.database);
-            }
-        }
-        found
+        let mut seen = BTreeSet::new();
+        let names = self.ranges.iter().map(|range| &range.database);
+        names.filter(|name| seen.insert(*name)).collect()
+    }
+
+    /// Returns the length of [`Self::databases`] in constant time, because many requests need it.
+    #[must_use]
+    pub fn n_databases(&self) -> usize {
+        self.n_databases
     }
 
     /// Returns the map after splitting a range at `at` and moving the upper part to `database`.
@@ -291,6 +303,7 @@ mod tests {
             after.split(Slot(100), name("d3"), HomePlacement::PerDatabase, Epoch(3)),
             Err(BadMap::NothingToSplit(Slot(100)))
         );
+        assert_eq!(after.n_databases(), 3);
         assert_eq!(after.databases(), [&name("d0"), &name("d2"), &name("d1")]);
     }
 

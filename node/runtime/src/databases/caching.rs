@@ -50,7 +50,7 @@ impl Databases {
 
     /// Returns the number of databases in the map.
     pub(crate) fn count(&self) -> usize {
-        self.map.load().databases().len()
+        self.map.load().n_databases()
     }
 
     /// Returns the length of a [cycle](tim_core::cycle), which is zero unless the node is busy.
