@@ -4,6 +4,7 @@
 //! the pool in this module, for partitions and for the external user database. SQLite uses the driver's pool.
 
 mod abandoned;
+mod activity;
 mod batch;
 mod commit_check;
 mod compatible;

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tracing::Instrument as _;
 
 use super::abandoned::{self, Abandoned};
+use super::activity::Activity;
 use super::handshake::{Connection, Connector};
 use super::lease::Remains;
 use super::{CommitCheck, Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
@@ -25,6 +26,8 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A connection that has responded this recently is used without the liveness check of `BEGIN`.
 const RECENT: Duration = Duration::from_secs(3);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a request waits for the connection of a [quiet](super::activity) pool, before another is opened.
+const QUIET_WAIT: Duration = Duration::from_millis(200);
 
 /// Backoff after a failed connection attempt. It doubles up to the maximum.
 const BACKOFF: Backoff = Backoff::from_millis(50, 500);
@@ -64,6 +67,7 @@ struct State {
     /// Leases whose `COMMIT` has been admitted.
     committing: u32,
     abandoned: Abandoned,
+    activity: Activity,
     checker: Checker,
     /// The current maximum size.
     limit: u32,
@@ -259,7 +263,8 @@ impl Pool {
                 return Ok(None);
             }
         }
-        if has_room && !state.connecting {
+        let waits = self.is_quiet(&state) && state.leased > 0 && requested.elapsed() < QUIET_WAIT;
+        if has_room && !state.connecting && !waits {
             state.connecting = true;
             if !std::mem::replace(&mut state.sweeping, true) {
                 tokio::spawn(sweep(Arc::downgrade(&self.0)));
@@ -267,6 +272,26 @@ impl Pool {
             tokio::spawn(self.clone().connect().instrument(tracing::debug_span!("connect")));
         }
         Ok(None)
+    }
+
+    /// An external database gets no background reads, and its logins are never commits.
+    fn is_quiet(&self, state: &State) -> bool {
+        self.connector().purpose == Purpose::Partition && state.activity.is_quiet()
+    }
+
+    /// Closes the idle connections that have expired, or that a quiet pool can do without.
+    fn sweep_once(&self) {
+        if let Some(since) = Instant::now().checked_sub(IDLE_MAX) {
+            self.evict_idle(since);
+        }
+        let mut state = self.state();
+        state.activity.end_period();
+        if self.is_quiet(&state) {
+            let surplus = state.idle.len().saturating_sub(1);
+            for (connection, _) in state.idle.drain(..surplus) {
+                close_later(connection);
+            }
+        }
     }
 
     /// Why no connection became available in time.
@@ -417,6 +442,7 @@ impl Pool {
     pub(super) fn release(&self, connection: Option<Connection>, remains: &Remains) {
         let mut state = self.state();
         state.leased -= 1;
+        state.activity.count_lease(remains.commit_sent.is_some());
         if remains.commit_sent.is_some() {
             state.committing -= 1;
             self.0.commit_ended.notify_waiters();
@@ -501,14 +527,12 @@ async fn check(shared: Weak<Shared>) {
     }
 }
 
-/// Closes expired idle connections for as long as the pool exists.
+/// Sweeps for as long as the pool exists.
 async fn sweep(shared: Weak<Shared>) {
     loop {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(shared) = shared.upgrade() else { return };
-        if let Some(since) = Instant::now().checked_sub(IDLE_MAX) {
-            Pool(shared).evict_idle(since);
-        }
+        Pool(shared).sweep_once();
     }
 }
 
@@ -528,6 +552,33 @@ mod tests {
             while pool.admit_writing_commit() {}
             pool.admit_commit().await.unwrap();
         }
+    }
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn quiet_pool_keeps_one_connection_unless_that_is_blocked_on_postgresql() {
+        use tim_test_support::database::{self, Kind};
+        let running = database::Server::start(Kind::Postgres).unwrap();
+        let dsn: Dsn = running.dsn(&running.create_database().unwrap()).parse().unwrap();
+        let Target::Server(server) = dsn.target else {
+            panic!("no server");
+        };
+        let pool = Pool::new(&server, Limits::default(), Purpose::Partition, None);
+        let acquire = async || pool.begin(Isolation::Session).await.unwrap();
+        for lease in [acquire().await, acquire().await, acquire().await] {
+            lease.commit().await.unwrap();
+        }
+        assert_eq!(pool.size().idle, 3);
+        (0..super::super::activity::QUIET_PERIODS).for_each(|_| pool.sweep_once());
+        assert_eq!(pool.size().idle, 1);
+
+        let _blocked = acquire().await;
+        // A request in the future has not waited yet, however slow the machine is.
+        let requested = Instant::now() + IDLE_MAX;
+        assert!(pool.try_acquire(requested, Use::Request).unwrap().is_none());
+        assert!(!pool.state().connecting);
+        let _second = acquire().await;
+        assert_eq!(pool.size().used, 2);
     }
 
     #[tokio::test]
