@@ -1,5 +1,5 @@
 //! Follows the [journal](tim_core::journal) of every open database: once a second, and when a request needs
-//! it.
+//! it. In a cluster with many databases, the quiet ones are read less often.
 //!
 //! Each database has its own task, so one that fails or hangs delays no other.
 
@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
@@ -25,10 +25,18 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-/// The longest time between two reads of a journal.
+/// The longest time between two reads of a journal that is not quiet.
 const POLL_MS: u64 = 1_000;
+/// A journal is quiet once it has not changed for this long.
+const QUIET_AFTER_MS: u64 = 10_000;
+/// The quiet journals share this many reads per [`POLL_MS`].
+const QUIET_POLLS: u64 = 16;
+/// It limits how much later a lost push is repaired.
+const QUIET_POLL_MAX_MS: u64 = 4_000;
 /// After a read has taken this long, requests stop waiting for that journal until one is faster.
 const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// The outcome of a read that has found nothing for the listeners.
+const UNCHANGED: &str = "unchanged";
 
 type Listener = Box<dyn Fn(&DatabaseName, &Update) + Send + Sync>;
 type Followers = BTreeMap<DatabaseName, (Arc<Follower>, AbortHandle)>;
@@ -45,6 +53,7 @@ pub struct Journal {
     metrics: Arc<Metrics>,
     listeners: RwLock<Vec<Listener>>,
     followers: watch::Sender<Followers>,
+    is_urgent: AtomicBool,
 }
 
 impl Journal {
@@ -54,6 +63,7 @@ impl Journal {
             metrics: Arc::clone(metrics),
             listeners: RwLock::default(),
             followers: watch::Sender::default(),
+            is_urgent: AtomicBool::new(false),
         })
     }
 
@@ -88,6 +98,20 @@ impl Journal {
         let are_followed = |followers: &Followers| names.iter().all(|name| followers.contains_key(name));
         drop(timeout(STALLED_AFTER, followers.wait_for(are_followed)).await);
         self.read_at(&names, clock::now()).await;
+    }
+
+    /// Keeps quiet journals at the usual interval, for a listener that learns of new messages only from them.
+    pub fn set_urgent(&self, is_urgent: bool) {
+        self.is_urgent.store(is_urgent, Ordering::Relaxed);
+    }
+
+    /// Returns the time until the next read of a journal that has not changed for `unchanged_ms`.
+    fn poll_interval_ms(&self, unchanged_ms: u64) -> u64 {
+        if unchanged_ms < QUIET_AFTER_MS || self.is_urgent.load(Ordering::Relaxed) {
+            return POLL_MS;
+        }
+        let n_journals = self.followers.borrow().len() as u64;
+        (POLL_MS * n_journals / QUIET_POLLS).clamp(POLL_MS, QUIET_POLL_MAX_MS)
     }
 
     /// Starts a read of every journal, without waiting for it.
@@ -150,9 +174,11 @@ impl Journal {
         let mut reader = Reader::default();
         let mut map = self.databases.map();
         let mut poll_at = clock::now();
+        let mut changed_at = clock::now();
         loop {
             let waiters = follower.demand.next(poll_at).await;
-            poll_at = clock::now().plus_ms(POLL_MS);
+            let began = clock::now();
+            poll_at = began.plus_ms(POLL_MS);
             if !self.is_active() {
                 reader = Reader::default();
                 continue;
@@ -170,6 +196,10 @@ impl Journal {
                 // The probe reports an outage.
                 Err(error) => tracing::debug!(database = %name, %error, "its journal could not be read"),
             }
+            if !matches!(result, Ok(UNCHANGED)) {
+                changed_at = began;
+            }
+            poll_at = began.plus_ms(self.poll_interval_ms(began.since_ms(changed_at)));
             self.metrics.journal_read(result.unwrap_or("failed"));
         }
     }
@@ -204,7 +234,7 @@ impl Journal {
         }
         Ok(
             if record.invalidations.is_empty() && record.deliveries.is_empty() {
-                "unchanged"
+                UNCHANGED
             } else {
                 "changed"
             },

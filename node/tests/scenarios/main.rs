@@ -141,6 +141,7 @@ mod operation {
     mod lost_accounts;
     mod lost_commits;
     mod maintenance_matrix;
+    mod many_databases;
     mod network_partition;
     mod presence_store;
     mod proxies;

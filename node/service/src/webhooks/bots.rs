@@ -228,6 +228,7 @@ impl Feeds {
                     .or_insert_with(|| Running::start(runtime, shared, poster.clone(), bot, webhook));
             }
         });
+        runtime.journal.set_urgent(!running.is_empty());
         let problem = running.values().find_map(Running::problem);
         runtime
             .health

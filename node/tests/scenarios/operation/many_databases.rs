@@ -1,0 +1,53 @@
+//! What idle databases cost a node.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::TestCluster;
+use std::time::Duration;
+
+/// Longer than a journal takes to count as quiet.
+const QUIET: Duration = Duration::from_secs(15);
+
+/// Sums the first node's series whose name begins with `metric`.
+async fn total(cluster: &TestCluster, metric: &str) -> u64 {
+    let metrics = cluster.metrics(0).await;
+    let series = metrics.lines().filter(|line| line.starts_with(metric));
+    series
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap())
+        .sum()
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn sixty_four_idle_databases_share_their_polls_and_still_repair_a_lost_push() {
+    const SECONDS: u64 = 20;
+    let names: Vec<String> = (0..64).map(|number| format!("d{number}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let cluster = TestCluster::start(2, &names).await;
+    let mut alice = cluster.person(0, "alice").await;
+    let mut bob = cluster.person(1, "bob").await;
+    alice.befriend(&mut bob).await;
+    cluster.advance(QUIET).await;
+
+    let counts = async || {
+        [
+            total(&cluster, "tim_journal_reads_total").await,
+            total(&cluster, "tim_database_wait_duration_seconds_count").await,
+        ]
+    };
+    let before = counts().await;
+    cluster.advance(Duration::from_secs(SECONDS)).await;
+    let after = counts().await;
+    let [polls, leases] = [0, 1].map(|index| after[index] - before[index]);
+    println!("{polls} journal reads among {leases} uses of a connection in {SECONDS} s");
+    assert!((1..=16 * SECONDS + 64).contains(&polls));
+    assert!((polls..=64 * SECONDS * 3 / 2).contains(&leases));
+
+    cluster.cut(0, 1);
+    for node in 0..2 {
+        cluster.see_each_other_at(node, 1).await;
+    }
+    let bob_id = bob.id.clone();
+    alice.says(&bob_id, "lost").await;
+    bob.skip_to_text("lost").await;
+}
