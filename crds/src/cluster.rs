@@ -55,9 +55,9 @@ use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of databases in a cluster.
-pub const DATABASES_MAX: usize = 16;
-/// Maximum number of ranges in `partitioning.layout`.
-pub const LAYOUT_RANGES_MAX: usize = 64;
+pub const DATABASES_MAX: usize = 64;
+/// Maximum number of ranges in `partitioning.layout`. A database that has grown by moves holds several.
+pub const LAYOUT_RANGES_MAX: usize = 4 * DATABASES_MAX;
 /// Maximum number of nodes in a cluster.
 pub const REPLICAS_MAX: i32 = 1000;
 
@@ -132,8 +132,8 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode) || self.partitioning.mode == 'Balanced') && (!has(self.partitioning.layout) || size(self.partitioning.layout) == 0)").message(
         "TIM-C102 managedDatabases implies Balanced mode. try: remove partitioning.mode and partitioning.layout"
     ),
-    validation = Rule::new("!has(self.managedDatabases) || (has(self.managedDatabases.maxCount) ? self.managedDatabases.maxCount : self.managedDatabases.count) + (has(self.databases) ? size(self.databases) : 0) <= 64").message(
-        "TIM-C102 managedDatabases: a cluster has at most 64 databases, including those in databases"
+    validation = Rule::new(format!("!has(self.managedDatabases) || (has(self.managedDatabases.maxCount) ? self.managedDatabases.maxCount : self.managedDatabases.count) + (has(self.databases) ? size(self.databases) : 0) <= {DATABASES_MAX}")).message(
+        format!("TIM-C102 managedDatabases: a cluster has at most {DATABASES_MAX} databases, including those in databases").as_str()
     ),
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.defaults) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode != 'Manual'").message(
         "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced"
@@ -270,7 +270,7 @@ pub struct TimClusterSpec {
     /// Databases that store the partitions. Without these or `managedDatabases`, the cluster is limited to
     /// one node, with a SQLite file on its volume.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = DATABASES_MAX))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub databases: Vec<Database>,
 

@@ -84,7 +84,7 @@ pub struct Partitioning {
     /// Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly
     /// among the databases at cluster creation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64))]
+    #[schemars(length(max = super::LAYOUT_RANGES_MAX))]
     #[x_kube(
         merge_strategy = ListMerge::Map(vec!["from".into()]),
         validation = Rule::new("size(self) == 0 || self.exists_one(r, r.from == 0)").message("TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database")

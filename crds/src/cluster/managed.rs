@@ -23,11 +23,11 @@ use crate::Time;
 )]
 pub struct ManagedDatabases {
     /// Number of databases. Lowering it empties and retires the newest ones.
-    #[schemars(range(min = 0, max = 64))]
+    #[schemars(range(min = 0, max = super::DATABASES_MAX))]
     pub count: u32,
     /// Adds databases up to this number as the others near their `capacity`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 64))]
+    #[schemars(range(min = 1, max = super::DATABASES_MAX))]
     pub max_count: Option<u32>,
     /// The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is
     /// twice as large, plus 256Mi.

@@ -64,7 +64,7 @@ spec:
                 description: "Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs\nversion 0.3.0."
                 properties:
                   damagedAttachments: {description: "Number of files that do not decrypt.", format: int64, type: integer}
-                  damagedRows: {description: "Number of database rows that do not decrypt.", format: int64, type: integer}
+                  damagedRows: {description: "Number of database rows that do not decrypt, and of conversations that disagree with their messages.", format: int64, type: integer}
                   lostAttachments: {description: "Number of attachments that have not been deleted, but have no file.", format: int64, type: integer}
                 required: [damagedAttachments, damagedRows, lostAttachments]
                 type: object

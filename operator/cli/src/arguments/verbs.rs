@@ -526,7 +526,7 @@ pub struct ScaleArguments {
     pub replicas: Option<i32>,
     /// Number of databases of a local cluster. Adds SQLite files or empties the last databases, in Balanced
     /// mode
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16), conflicts_with = "replicas")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=tim_crds::cluster::DATABASES_MAX as i64), conflicts_with = "replicas")]
     pub databases: Option<u8>,
     /// Wait until all nodes are serving, or the data has moved
     #[arg(long)]
