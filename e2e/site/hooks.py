@@ -31,8 +31,8 @@ ASSETS = {
     "assets/iframe-worker/index.js": MODULES / "iframe-worker/shim/index.js",
     "assets/iframe-worker/LICENSE": MODULES / "iframe-worker/LICENSE",
 }
-# A search should find the guide before a design page, or a file outside docs/, on the same subject.
-INTERNALS_BOOST = 0.3
+# A search should find the guide before the reference or the design page on the same subject.
+GUIDE_BOOST, REFERENCE_BOOST, INTERNALS_BOOST = 3.0, 1.0, 0.3
 
 SITE = Site(ROOT)
 BY_URI = {document.uri: document for document in SITE.documents.values()}
@@ -93,6 +93,11 @@ def on_page_content(_html: str, /, *, page: Page, files: Files, **_: Any) -> str
     return content
 
 
+def on_post_build(config: MkDocsConfig) -> None:
+    (worker,) = Path(config.site_dir).glob("assets/javascripts/workers/search.*.js")
+    worker.write_bytes((HERE / "search_prelude.js").read_bytes() + worker.read_bytes())
+
+
 def table_of_contents(document: Document) -> TableOfContents:
     top: list[AnchorLink] = []
     for heading, inline in pairwise(document.tokens):
@@ -113,4 +118,6 @@ def search_settings(document: Document, page: Page) -> dict[str, bool | float]:
     sections = [section.title for section in page.ancestors]
     if not sections or "Internals" in sections:
         return {"boost": INTERNALS_BOOST}
-    return {}
+    if "Protocols" in sections or "Reference" in sections:
+        return {"boost": REFERENCE_BOOST}
+    return {"boost": GUIDE_BOOST}
