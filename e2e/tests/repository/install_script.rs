@@ -22,8 +22,14 @@ fn publish(directory: &Path, version: &str, node: &str) -> PathBuf {
     let mut pack = Command::new("bash");
     pack.arg(repository_root().join("e2e/release/archive"))
         .arg(directory);
+    // Building the site needs Python and npm, which `cargo test` does not.
+    let site = tempfile::tempdir().unwrap();
+    fs::write(site.path().join("index.html"), "").unwrap();
+    pack.env("TIM_RELEASE_SITE", site.path());
     let printed = output(pack.env("TIM_RELEASE_PROGRAMS", programs.path()));
     let archive = printed.trim();
+    let listed = output(Command::new("tar").args(["--list", "--file", archive]));
+    assert!(listed.contains("/manual/index.html\n"), "{listed}");
     let own = fs::read_to_string(format!("{archive}.sha256")).unwrap();
     let other = format!("{:064}  timcluster-1.0.0-aarch64-apple-darwin.tar.gz\n", 0);
     fs::write(directory.join("SHA256SUMS"), other + &own).unwrap();
