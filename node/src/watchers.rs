@@ -139,7 +139,7 @@ pub(crate) async fn control(node: Arc<Layers>) {
     let mut view = node.control.view();
     loop {
         let seen = Arc::clone(&view.borrow_and_update());
-        let holders = crate::repartition::abandoned::holders(&seen.state);
+        let holders = tim_core::repartition::abandoned::holders(&seen.state);
         node.databases.set_unserved_copies(holders);
         let map = seen.state.map.clone();
         if let Some(map) = map.and_then(|map| node.databases.adopt(map)) {

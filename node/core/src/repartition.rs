@@ -13,11 +13,15 @@
 //! [`Plan::reversed`]. A merge ends by joining two fences, and a divide only cuts one in two. [`Step`]
 //! specifies what each step does to the fences.
 
+pub mod abandoned;
 mod backlog;
 mod cutover;
+mod flush;
 mod machine;
 mod plan;
 mod progress;
+pub mod rewound;
+pub mod space;
 mod step;
 #[cfg(test)]
 mod tests;
@@ -27,6 +31,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::Term;
 
+pub use flush::{AwaitedCommit, FlushWait, LogFlush};
 pub use machine::Coordinator;
 pub(crate) use plan::is_default;
 pub use plan::{Direction, Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, OperationId, Plan, Settings, TimedHold};

@@ -3,7 +3,8 @@
 
 use super::durable::await_durable;
 use super::rewind::check_recovered;
-use std::collections::{BTreeMap, BTreeSet};
+use super::space::LeftoverReserves;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -12,18 +13,13 @@ use tim_catalogue::repartition::COPY_ABANDONED;
 use tim_cluster::control::ControlGroup;
 use tim_core::control::{Command, ControlState};
 use tim_core::id::DatabaseName;
-use tim_core::repartition::Phase;
+use tim_core::repartition::abandoned::{self, Search};
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Database, Fence, FenceState, StoreError, repartition};
 
-/// Begins the setting with the number of the latest repartition that has abandoned a copy in a database. It
-/// outlasts that repartition's record.
-const NOTED: &str = "abandoned.noted.";
-/// Begins the setting with the number up to which those copies are deleted.
-const DELETED: &str = "abandoned.deleted.";
 /// Begins the setting with the time at which a leader last found such a copy.
 const FOUND: &str = "abandoned.found.";
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -37,35 +33,11 @@ struct Node<'a> {
     control: &'a ControlGroup,
 }
 
-fn number(state: &ControlState, prefix: &str, database: &DatabaseName) -> u64 {
-    let value = state.settings.get(&format!("{prefix}{database}"));
-    value.and_then(|value| value.parse().ok()).unwrap_or(0)
-}
-
-/// Returns each database that may hold an abandoned copy, with the number of the latest such repartition.
-fn pending(state: &ControlState) -> BTreeMap<DatabaseName, u64> {
-    let mut latest = BTreeMap::new();
-    let noted = state.settings.keys().filter_map(|key| key.strip_prefix(NOTED));
-    for database in noted.filter_map(|name| DatabaseName::new(name).ok()) {
-        let started = number(state, NOTED, &database);
-        latest.insert(database, started);
-    }
-    for held in state.repartitions.values() {
-        if held.progress.target_abandoned {
-            let started = latest.entry(held.progress.plan.target.clone()).or_default();
-            *started = held.started.max(*started);
-        }
-    }
-    latest.retain(|database, started| *started > number(state, DELETED, database));
-    latest
-}
-
-/// Returns the databases that may hold a copy to which no change is applied any more.
-pub(crate) fn holders(state: &ControlState) -> BTreeSet<DatabaseName> {
-    let all = state.repartitions.values();
-    let undoing = all.filter(|held| matches!(held.progress.phase, Phase::Undoing(_)));
-    let targets = undoing.map(|held| held.progress.plan.target.clone());
-    pending(state).into_keys().chain(targets).collect()
+/// What this node has done since it took the lead.
+#[derive(Default)]
+struct Leadership {
+    search: Search,
+    reserves: LeftoverReserves,
 }
 
 /// Never returns.
@@ -77,28 +49,23 @@ pub(crate) async fn run(runtime: &Runtime, control: &ControlGroup) {
         control,
     };
     Periodic::new(node.health, "abandoned copies", INTERVAL)
-        .run_with(BTreeSet::new(), |checked, _| step(node, checked))
+        .run_with(Leadership::default(), |leadership, _| step(node, leadership))
         .await;
 }
 
-/// `checked` has the databases in which this leader has found no copy since their last outage. The others are
-/// searched even if the control group knows of none, because it may have lost its state.
 #[tim_macros::boxed]
-async fn step(node: &Node<'_>, checked: &mut BTreeSet<DatabaseName>) -> Result<(), Report> {
+async fn step(node: &Node<'_>, leadership: &mut Leadership) -> Result<(), Report> {
     let view = Arc::clone(&node.control.view().borrow());
     let state = &view.state;
-    let pending = pending(state);
-    report(node, &pending);
+    report(node, &abandoned::pending(state));
     let is_leader = node.control.status().borrow().is_leader;
     if !is_leader || state.map.is_none() {
-        checked.clear();
+        *leadership = Leadership::default();
         return Ok(());
     }
-    for (name, started) in &pending {
-        checked.remove(name);
-        if number(state, NOTED, name) < *started {
-            set(node, NOTED, name, *started).await?;
-        }
+    leadership.reserves.release(node.databases, node.control).await;
+    for note in abandoned::notes(state) {
+        propose(node, note).await?;
     }
     let store = node.databases.store();
     if check_recovered(state, &store.rewind_summary()).is_err() || !store.trusts_absence() {
@@ -106,16 +73,14 @@ async fn step(node: &Node<'_>, checked: &mut BTreeSet<DatabaseName>) -> Result<(
     }
     let mut working = node.databases.migrated();
     working.retain(|name| node.databases.error_at(name).is_none());
-    checked.retain(|name| working.contains(name));
-    working.retain(|name| !checked.contains(name));
     let mut result = Ok(());
-    for name in working {
+    for name in leadership.search.due(state, working) {
         match clean(node, &name).await {
             Ok(true) => {
-                if let Some(started) = pending.get(&name) {
-                    set(node, DELETED, &name, *started).await?;
+                if let Some(deletion) = abandoned::deletion(state, &name) {
+                    propose(node, deletion).await?;
                 }
-                checked.insert(name);
+                leadership.search.found_none(name);
             }
             Ok(false) => {}
             Err(report) => result = Err(report),
@@ -139,23 +104,15 @@ fn report(node: &Node<'_>, pending: &BTreeMap<DatabaseName, u64>) {
         .observe(Component::AbandonedCopies, Effect::Told, report);
 }
 
-async fn set(node: &Node<'_>, prefix: &str, database: &DatabaseName, number: u64) -> Result<(), Report> {
-    let command = Command::Set {
-        name: format!("{prefix}{database}"),
-        value: number.to_string(),
-    };
+async fn propose(node: &Node<'_>, command: Command) -> Result<(), Report> {
     let proposed = node.control.propose(command).await;
     proposed.map_err(|error| Report::new(&NO_LEADER, error.to_string()))
 }
 
 /// Returns whether a fence is `incoming` for a repartition that is not running.
 fn is_abandoned(state: &ControlState, fence: &Fence) -> bool {
-    let operation = fence.moving.as_ref().map(|moving| &moving.operation);
-    let running = state.running();
-    let is_running = running
-        .iter()
-        .any(|held| Some(&held.progress.plan.operation.0) == operation);
-    fence.state == FenceState::Incoming && !is_running
+    let operation = fence.moving.as_ref().map(|moving| moving.operation.as_str());
+    fence.state == FenceState::Incoming && abandoned::is_abandoned(state, operation)
 }
 
 async fn abandoned_fences(node: &Node<'_>, database: &Database) -> Result<Vec<Fence>, Report> {
@@ -168,11 +125,16 @@ async fn abandoned_fences(node: &Node<'_>, database: &Database) -> Result<Vec<Fe
 
 /// Returns whether this node has applied a new command, and so knows every repartition that began before.
 async fn catch_up(node: &Node<'_>, name: &DatabaseName) -> Result<bool, Report> {
-    let now_ms = clock::wall_ms().unsigned_abs();
-    set(node, FOUND, name, now_ms).await?;
+    let setting = format!("{FOUND}{name}");
+    let now_ms = clock::wall_ms().unsigned_abs().to_string();
+    let command = Command::Set {
+        name: setting.clone(),
+        value: now_ms.clone(),
+    };
+    propose(node, command).await?;
     let mut views = node.control.view();
     let applied = async {
-        let found = views.wait_for(|view| number(&view.state, FOUND, name) == now_ms);
+        let found = views.wait_for(|view| view.state.settings.get(&setting) == Some(&now_ms));
         found.await.is_ok()
     };
     Ok(tokio::time::timeout(INTERVAL, applied).await.unwrap_or(false))
@@ -200,10 +162,7 @@ async fn clean(node: &Node<'_>, name: &DatabaseName) -> Result<bool, Report> {
 async fn delete(node: &Node<'_>, database: &Database, fence: &Fence) -> Result<(), StoreError> {
     let store = node.databases.store();
     let map = node.databases.map();
-    // A target that has lost its cutover may have the only rows.
-    let is_needed = map
-        .ranges_of(database.name())
-        .any(|range| range.from < fence.to && fence.from < map.end_of(range.from));
+    let is_needed = abandoned::is_needed(&map, database.name(), fence.from, fence.to);
     if is_needed || !is_abandoned(&node.control.view().borrow().state, fence) {
         return Ok(());
     }
@@ -224,7 +183,8 @@ async fn delete(node: &Node<'_>, database: &Database, fence: &Fence) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::repartition::Ending;
+    use tim_core::repartition::abandoned::holders;
+    use tim_core::repartition::{Ending, Phase};
 
     #[test]
     fn copy_counts_from_the_cancellation_until_its_deletion_even_without_its_record() {
@@ -242,8 +202,10 @@ mod tests {
         assert!(!counts(Phase::Ended(Ending::Canceled), false));
         assert!(counts(Phase::Ended(Ending::Canceled), true));
         state.repartitions.clear();
-        for (prefix, value, left) in [(NOTED, "1", 1), (DELETED, "1", 0), (NOTED, "2", 1)] {
-            state.settings.insert(format!("{prefix}d1"), value.to_owned());
+        for (prefix, value, left) in [("noted", "1", 1), ("deleted", "1", 0), ("noted", "2", 1)] {
+            state
+                .settings
+                .insert(format!("abandoned.{prefix}.d1"), value.to_owned());
             assert_eq!(holders(&state).len(), left, "{prefix} {value}");
         }
     }

@@ -1,12 +1,13 @@
 //! The condition for deleting rows that were once served: the database that serves them now keeps them
 //! through a failover and through a crash. Every such deletion waits here.
 
-use super::flush::FlushWait;
+use super::flush;
 use super::standbys::StandbyWait;
 use std::time::Duration;
 use tim_catalogue::repartition::AWAITING_STANDBYS;
 use tim_core::id::Slot;
 use tim_core::map::PartitionMap;
+use tim_core::repartition::FlushWait;
 use tim_store::{Database, Store, StoreError, repartition};
 use tokio::time::Instant;
 
@@ -56,22 +57,22 @@ impl DurableWait {
             }
             self.is_replicated = true;
         }
-        if !self.flush.is_needed(database).await? {
+        if !flush::is_needed(&self.flush, database).await? {
             return Ok(None);
         }
         // The awaited position must follow the commit that lets the database serve.
         self.check_serving(database, slot).await?;
-        self.flush.obstacle(database, "the copy").await
+        flush::obstacle(&mut self.flush, database, "the copy").await
     }
 
     /// As [`Self::poll`], for the `incoming` fence of a target. A crash that loses all fences is not taken
     /// for a rewind, because a new database looks the same. The source would then not take the range back.
     #[tim_macros::boxed]
     pub(super) async fn poll_prepared(&mut self, target: &Database) -> Result<Option<String>, StoreError> {
-        if !self.prepared.is_needed(target).await? {
+        if !flush::is_needed(&self.prepared, target).await? {
             return Ok(None);
         }
-        let reason = self.prepared.obstacle(target, "its new fence").await?;
+        let reason = flush::obstacle(&mut self.prepared, target, "its new fence").await?;
         if reason.is_some() {
             tokio::time::sleep(POLL_INTERVAL).await;
         }

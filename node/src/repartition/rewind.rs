@@ -4,14 +4,14 @@
 use super::Driver;
 use super::durable::await_durable;
 use std::time::Duration;
-use tim_catalogue::repartition::REWOUND;
 use tim_catalogue::{Report, storage};
 use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, Repartition};
 use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, Term};
 use tim_core::map::PartitionMap;
-use tim_core::repartition::{Ending, Kind, Phase, Plan};
+use tim_core::repartition::rewound::outcome;
+use tim_core::repartition::{Phase, Plan};
 use tim_core::rewind::{Record, State, Summary};
 use tim_node_runtime::clock;
 use tim_store::{Store, StoreError, repartition};
@@ -114,27 +114,6 @@ pub(super) fn check_confirmed(plan: &Plan, summary: &Summary) -> Result<(), Repo
         }
     }
     Ok(())
-}
-
-/// Returns the phase in which a repartition ends, given who serves its range.
-fn outcome(running: &Repartition, map: &PartitionMap) -> Phase {
-    let plan = &running.progress.plan;
-    let range = map.range_of(plan.from);
-    let has_its_bounds = match plan.kind {
-        Kind::Split | Kind::Move => true,
-        Kind::Merge => range.from < plan.from,
-        Kind::Divide => range.from == plan.from,
-    };
-    let has_arrived = range.database == plan.target && has_its_bounds;
-    match &running.progress.phase {
-        Phase::Undoing(ending) if !has_arrived => Phase::Ended(ending.clone()),
-        Phase::RollingBack(_) if range.database == plan.source => Phase::RolledBack,
-        _ if has_arrived && !running.settings.wants_rollback() => Phase::Completed,
-        _ => Phase::Ended(Ending::Failed(format!(
-            "{} a database went back in time; database {} serves the range",
-            REWOUND.code, range.database
-        ))),
-    }
 }
 
 impl Driver {
@@ -241,7 +220,7 @@ mod tests {
     use tim_core::id::{Epoch, Slot};
     use tim_core::map::HomePlacement;
     use tim_core::placement::SLOT_COUNT;
-    use tim_core::repartition::{Direction, OperationId, Progress, Rollback, Settings};
+    use tim_core::repartition::{Direction, Ending, Kind, OperationId, Progress, Rollback, Settings};
 
     const HOMES: HomePlacement = HomePlacement::PerDatabase;
 

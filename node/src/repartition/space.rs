@@ -1,35 +1,42 @@
-//! Keeps a copy from taking the last space of a disk that serves chat, and returns the space of deleted rows
-//! to chat.
+//! Holds the reserve that keeps a copy from taking the last space of a disk that serves chat, and returns the
+//! space of deleted rows to chat.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use tim_catalogue::repartition::{TARGET_FILLED, TARGET_FULL};
+use tim_catalogue::storage::DISK_FULL;
+use tim_cluster::control::ControlGroup;
+use tim_core::id::DatabaseName;
+use tim_core::repartition::space::{Admission, CopySpace, Disk, cleaned, receiver};
 use tim_core::repartition::{Done, Plan, Step};
+use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
 use tim_store::repartition::{self, Reserve};
 
-/// What one coordinator knows about its target's space.
+/// One coordinator's reserve in the database that receives its copy.
 #[derive(Default)]
 pub(super) struct TargetSpace {
     reserve: Reserve,
-    /// Chat may write to the target's disk. This and the next field stay set, because a server's identity is
-    /// uncertain for a while after its restart.
-    serves_chat: bool,
-    /// The source is on that disk too.
-    has_source: bool,
-    /// The copy has run out of space. It must not continue in the space that the reserve has released.
-    is_filled: bool,
+    space: CopySpace,
 }
 
-fn adds_rows(plan: &Plan, step: &Step) -> bool {
-    let copies = matches!(
-        step,
-        Step::PrepareTarget
-            | Step::CopyChunk
-            | Step::DrainChanges
-            | Step::DrainExclusively { .. }
-            | Step::Verify { .. }
-    );
-    copies && !plan.is_reverse()
+fn is_full(databases: &Databases, name: &DatabaseName) -> bool {
+    databases
+        .error_at(name)
+        .is_some_and(|report| *report.cause() == DISK_FULL)
+}
+
+fn disk_of_target(databases: &Databases, plan: &Plan) -> Disk {
+    let sharing = databases.sharing_disk_with(&plan.target);
+    Disk {
+        serves_chat: databases.disk_may_serve_chat(&plan.target),
+        has_source: sharing.contains(&plan.source),
+        refuses_chat: sharing
+            .iter()
+            .chain([&plan.target])
+            .any(|name| is_full(databases, name)),
+    }
 }
 
 impl TargetSpace {
@@ -40,53 +47,61 @@ impl TargetSpace {
         plan: &Plan,
         step: &Step,
     ) -> Result<bool, StoreError> {
-        if !adds_rows(plan, step) {
-            return Ok(true);
-        }
-        self.serves_chat |= databases.disk_may_serve_chat(&plan.target);
-        self.has_source |= databases.sharing_disk_with(&plan.target).contains(&plan.source);
-        if !self.serves_chat {
-            return Ok(true);
-        }
-        if self.is_filled {
-            return Ok(false);
-        }
-        self.reserve
-            .keep(&databases.store().database(&plan.target)?)
-            .await
+        let disk = || disk_of_target(databases, plan);
+        let target = || databases.store().database(&plan.target);
+        let kept = match self.space.admit(plan, step, clock::now(), disk) {
+            Admission::Free => Ok(true),
+            Admission::BesideReserve => self.reserve.keep(&target()?).await,
+            Admission::Refused => Err(StoreError::DiskFull {
+                database: plan.target.clone(),
+                place: target()?.place().to_owned(),
+            }),
+        };
+        kept.map_err(|error| match error {
+            StoreError::DiskFull { .. } => StoreError::StepFailed {
+                cause: &TARGET_FULL,
+                error: Box::new(error),
+            },
+            other => other,
+        })
     }
 
     pub(super) fn release_if_unused(&mut self) {
         self.reserve.release_if_unused();
     }
 
-    /// Takes a step's error, if it has failed. Returns why the repartition must fail, if it must.
-    pub(super) fn observe(&mut self, plan: &Plan, step: &Step, error: Option<&StoreError>) -> Option<String> {
-        let competes = self.serves_chat && adds_rows(plan, step);
-        match error {
-            Some(StoreError::DiskFull { database, .. }) => {
-                self.is_filled |= competes && (*database == plan.target || self.has_source);
-            }
-            Some(error) if error.cause().code == TARGET_FULL.code => self.is_filled |= competes,
-            Some(_) => self.reserve.recheck(),
-            None => {}
+    /// Makes the next step check the reserve, after one that has timed out.
+    pub(super) fn recheck(&mut self) {
+        self.reserve.recheck();
+    }
+
+    /// Takes a step's result. Returns why the repartition must fail, if it must.
+    pub(super) fn observe(
+        &mut self,
+        plan: &Plan,
+        step: &Step,
+        result: &Result<Done, StoreError>,
+    ) -> Option<String> {
+        let result = result.as_ref().map_err(|error| match error {
+            StoreError::DiskFull { database, .. } => Some(database),
+            _ => (error.cause().code == TARGET_FULL.code).then_some(&plan.target),
+        });
+        let verdict = self.space.observe(plan, step, result, clock::now());
+        if verdict.releases_reserve {
+            self.reserve.release();
+        } else if result.is_err() {
+            self.reserve.recheck();
         }
-        if self.is_filled || matches!(step, Step::OpenTarget | Step::UnmarkSource) {
-            self.reserve = Reserve::default();
-        }
-        (self.is_filled && competes).then(|| {
+        verdict.fails.then(|| {
             let code = TARGET_FILLED.code;
             format!("{code} database {} ran out of space during the copy", plan.target)
         })
     }
 
-    /// Lets chat reuse the space that a finished cleanup has freed. Autovacuum would wait until a fifth of a
-    /// table is dead.
+    /// Returns the space of a copy that has filled its disk, once its cleanup has finished.
     pub(super) fn reclaim_after(&self, databases: &Databases, plan: &Plan, step: &Step, done: &Done) {
-        let cleaned = match (step, done) {
-            (Step::CleanSource, Done::Cleaned { finished: true }) => &plan.source,
-            (Step::CleanTarget, Done::Cleaned { finished: true }) => &plan.target,
-            _ => return,
+        let Some(cleaned) = cleaned(plan, step, done) else {
+            return;
         };
         let Ok(database) = databases.store().database(cleaned) else {
             return;
@@ -94,49 +109,38 @@ impl TargetSpace {
         if databases.disk_may_serve_chat(cleaned) {
             repartition::reclaim_space(&database);
         }
-        // Another database cannot use the free pages in these files.
-        if self.is_filled && databases.map().ranges_of(cleaned).next().is_none() {
+        if self.space.must_shrink(&databases.map(), cleaned) {
             repartition::shrink_files(&database);
         }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tim_core::id::DatabaseName;
+/// The leader's search for reserves that have outlasted their coordinator.
+#[derive(Default)]
+pub(super) struct LeftoverReserves {
+    /// The databases without one, and how many repartitions had been started at that time.
+    checked: BTreeMap<DatabaseName, u64>,
+}
 
-    #[test]
-    fn only_a_copy_that_fills_a_disk_of_chat_fails_and_it_stays_failed() {
-        let plan = crate::repartition::example("move").progress.plan;
-        // Whether the target's disk serves chat and has the source, the step, the full database, and whether
-        // the repartition fails.
-        for (serves_chat, has_source, step, full, fails) in [
-            (true, false, Step::CopyChunk, "d1", true),
-            (true, false, Step::DrainChanges, "d1", true),
-            (true, false, Step::DrainChanges, "d0", false),
-            (true, true, Step::DrainChanges, "d0", true),
-            (true, false, Step::CleanTarget, "d1", false),
-            (false, false, Step::CopyChunk, "d1", false),
-        ] {
-            let error = StoreError::DiskFull {
-                database: DatabaseName::new(full).unwrap(),
-                place: String::new(),
-            };
-            let mut space = TargetSpace {
-                serves_chat,
-                has_source,
-                ..TargetSpace::default()
-            };
-            for error in [Some(&error), None] {
-                let reason = space.observe(&plan, &step, error);
-                assert_eq!(
-                    reason.is_some_and(|reason| reason.starts_with("TIM-R132")),
-                    fails,
-                    "{step:?} {full}"
-                );
+impl LeftoverReserves {
+    /// Releases the reserve of each database that receives no copy. The next call repeats what has failed.
+    #[tim_macros::boxed]
+    pub(super) async fn release(&mut self, databases: &Databases, control: &ControlGroup) {
+        for name in databases.migrated() {
+            let view = Arc::clone(&control.view().borrow());
+            let starts = view.state.starts;
+            let mut users = view.state.running();
+            users.retain(|held| held.progress.plan.uses(&name));
+            let is_receiver = users.iter().any(|held| receiver(&held.progress) == Some(&name));
+            if is_receiver || (databases.error_at(&name).is_some() && !is_full(databases, &name)) {
+                self.checked.remove(&name);
+            } else if self.checked.get(&name) != Some(&starts)
+                && let Ok(database) = databases.store().database(&name)
+                && repartition::release_leftover_reserve(&database).await
+                && users.is_empty()
+            {
+                self.checked.insert(name, starts);
             }
-            assert_eq!(space.observe(&plan, &Step::CleanTarget, None), None);
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tim_catalogue::repartition as causes;
 use tim_core::backoff::Backoff;
 use tim_core::id::Term;
-use tim_core::repartition::{Done, Plan, Settings, Step, StepError};
+use tim_core::repartition::{AwaitedCommit, Done, Plan, Settings, Step, StepError};
 use tim_node_runtime::databases::Databases;
 use tim_store::StoreError;
 use tim_store::repartition::{self, step_result};
@@ -95,11 +95,12 @@ impl Steps {
             Ok(result) => {
                 self.state.lock().timeouts = 0;
                 self.note_cutover_error(step, &result);
-                let filled = self.space.lock().await.observe(plan, step, result.as_ref().err());
+                let filled = self.space.lock().await.observe(plan, step, &result);
                 filled.map_or_else(|| step_result(result), |reason| Err(StepError::Never(reason)))
             }
             Err(_) => {
                 self.state.lock().timeouts += 1;
+                self.space.lock().await.recheck();
                 Err(StepError::Retry(timed_out(plan, step)))
             }
         };
@@ -195,12 +196,12 @@ impl Steps {
 
     #[tim_macros::boxed]
     async fn execute(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
-        if matches!(step, Step::MarkSource | Step::CleanSource) {
+        if let Some(awaited) = AwaitedCommit::before(step) {
             let target = self.databases.store().database(&plan.target)?;
             let mut durable = self.durable.lock().await;
-            let reason = match step {
-                Step::MarkSource => durable.poll_prepared(&target).await?,
-                _ => durable.poll(&target, plan.from).await?,
+            let reason = match awaited {
+                AwaitedCommit::Prepared => durable.poll_prepared(&target).await?,
+                AwaitedCommit::Serving => durable.poll(&target, plan.from).await?,
             };
             if let Some(reason) = reason {
                 self.state.lock().delay = Some(reason);

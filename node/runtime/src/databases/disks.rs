@@ -2,6 +2,7 @@
 
 use super::Databases;
 use tim_core::id::DatabaseName;
+use tim_core::repartition::space::disk_may_serve_chat;
 
 impl Databases {
     /// Returns the other databases that are known to be on the same server or file system.
@@ -20,8 +21,8 @@ impl Databases {
             (Ok(one), Ok(other)) => one.may_share_file_system(&other),
             _ => false,
         };
-        let map = self.map();
-        let mut serving = map.ranges().iter().map(|range| &range.database);
-        serving.any(|other| other == name || sharing.contains(other) || is_near(other))
+        disk_may_serve_chat(&self.map(), name, |other| {
+            sharing.contains(other) || is_near(other)
+        })
     }
 }

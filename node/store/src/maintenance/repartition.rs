@@ -52,7 +52,6 @@ use crate::sql::store::{Database, Store};
 use crate::sql::transaction::Transaction;
 
 pub use crate::sql::disk::DiskId;
-pub use crate::sql::durability::LogFlush;
 pub use crate::sql::standbys::Standbys;
 pub use abandoned::clean_abandoned;
 pub(crate) use compatibility::check_known_schema;
@@ -61,7 +60,7 @@ pub use cutover::reopen_closing;
 pub use deletions::has_uncopied_deletions;
 pub use open::finish_move;
 pub use recovery::{highest_term, raise_terms, reconcile};
-pub use reserve::Reserve;
+pub use reserve::{Reserve, release_leftover_reserve};
 pub(crate) use rewind::abort_repartitions_in;
 pub use rewind::{
     FenceRepair, abort_repartitions, clean_leftover, current_fences, is_discarded, leftovers, repair_fence,

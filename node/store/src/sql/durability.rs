@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tim_core::repartition::LogFlush;
+
 use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::store::Database;
@@ -17,16 +19,6 @@ const MYSQL: &str = "SELECT CAST(CONCAT_WS(', ', \
 const LOG_STATUS: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN ('Innodb_lsn_current', 'Innodb_lsn_flushed', \
     'Innodb_redo_log_current_lsn', 'Innodb_redo_log_flushed_to_disk_lsn', 'Uptime')";
 const FLUSH_INTERVAL: &str = "SELECT CAST(@@innodb_flush_log_at_timeout AS SIGNED)";
-
-/// What a server that flushes its log periodically reports about it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogFlush {
-    /// The end of its commits, and the end of those on its disk. `None` if it does not show them.
-    pub positions: Option<(u64, u64)>,
-    /// The time between two flushes.
-    pub interval: Duration,
-    pub uptime: Duration,
-}
 
 impl Database {
     /// Returns whether acknowledged commits reach the disk later, at a time that [`Self::log_flush`] shows.

@@ -2,16 +2,21 @@
 //!
 //! PostgreSQL does not report its free space, and deleting rows returns none before a vacuum. So the
 //! coordinator occupies some space with a temporary table. The server deletes that table when the connection
-//! closes or the server restarts, which needs no statement on a full disk.
+//! closes or the server restarts, which needs no statement on a full disk. MySQL and MariaDB need an ordinary
+//! [`table`].
+
+mod table;
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::sql::connection::Session;
+use crate::sql::connection::{Limits, Session};
 use crate::sql::dsn::{Engine, Target};
 use crate::sql::error::{DriverError, StoreError};
 use crate::sql::store::Database;
+
+pub use table::release_leftover_reserve;
 
 /// The reserve is the database's size divided by this, within the limits below.
 const SIZE_DIVISOR: u64 = 20;
@@ -30,11 +35,12 @@ const GROW: &str = "INSERT INTO space_reserve SELECT repeat('x', 1000) FROM gene
 /// This skips the pages that are already frozen.
 const FREEZE: &str = "VACUUM (FREEZE, TRUNCATE off) space_reserve";
 
-/// The reserve in one database. Dropping it releases the space.
+/// The reserve in one database. On MySQL and MariaDB, it needs [`Self::release`] before it is dropped.
 #[derive(Default)]
 pub struct Reserve {
-    /// The session that has the table, and the table's size.
+    /// The session that has the temporary table, and the table's size.
     held: Option<(Session, u64)>,
+    table: table::Table,
     /// The size that it should have. A reserve that was lost gets the same one again.
     bytes: Option<u64>,
     /// Nothing needs to be done before this time.
@@ -46,8 +52,8 @@ pub struct Reserve {
 impl Reserve {
     /// Creates, enlarges or checks the reserve. Returns `false` if it needs a further call.
     ///
-    /// For SQLite, it checks the free space instead. There is no reserve on MySQL and MariaDB, behind a
-    /// pooler, or for a role that may not create temporary tables.
+    /// For SQLite, it checks the free space instead. There is no reserve behind a PostgreSQL pooler, or for a
+    /// role that may not create its table.
     ///
     /// # Errors
     /// [`StoreError::DiskFull`] if it does not fit, and [`StoreError::Unreachable`] during an outage.
@@ -63,22 +69,28 @@ impl Reserve {
                 place: database.place().to_owned(),
             });
         }
-        if database.engine() != Engine::Postgres || self.next_check.is_some_and(|time| Instant::now() < time)
-        {
+        if self.next_check.is_some_and(|time| Instant::now() < time) {
             return Ok(true);
         }
         let was_held = self.held.is_some();
-        match self
-            .advance(database)
-            .await
-            .map_err(|error| database.driver_error(error))
-        {
+        let advanced = match database.engine() {
+            Engine::Sqlite => return Ok(true),
+            Engine::Postgres => self.advance(database).await,
+            Engine::MySql => self.table.keep(database, &mut self.bytes).await.map(|()| true),
+        };
+        match advanced.map_err(|error| database.driver_error(error)) {
             Ok(false) => return Ok(false),
             Ok(true) => {}
             Err(error @ StoreError::DiskFull { .. }) => return Err(error),
             // Its session has ended, perhaps in a crash that the full disk has caused.
             Err(StoreError::Unreachable { .. }) if was_held => return Ok(false),
             Err(error @ StoreError::Unreachable { .. }) if self.bytes.is_some() => return Err(error),
+            // The server is still running an earlier attempt, or a full disk has stalled its commits.
+            Err(error @ (StoreError::Timeout { .. } | StoreError::Contention { .. }))
+                if database.engine() == Engine::MySql =>
+            {
+                return Err(error);
+            }
             Err(error) => {
                 tracing::info!(database = %database.name(), %error, "the copy continues without a reserve");
             }
@@ -92,11 +104,17 @@ impl Reserve {
         self.next_check = None;
     }
 
+    /// Starts to release the space.
+    pub fn release(&mut self) {
+        std::mem::take(self).table.release();
+    }
+
     /// Releases the reserve if nothing has called [`Self::keep`] for a while, as during a pause. It would
-    /// otherwise not be frozen. The next call creates it again.
+    /// otherwise not be frozen, nor be released when chat needs it. The next call creates it again.
     pub fn release_if_unused(&mut self) {
         if self.used.is_some_and(|used| used.elapsed() >= UNUSED_MAX) {
             self.held = None;
+            std::mem::take(&mut self.table).release();
             self.next_check = None;
         }
     }
@@ -117,12 +135,7 @@ impl Reserve {
     }
 
     async fn create(&mut self, database: &Database) -> Result<bool, DriverError> {
-        let inner = &database.inner;
-        let Target::Server(server) = &inner.dsn.target else {
-            return Ok(true);
-        };
-        let lineage = inner.timeline.lineage(Engine::Postgres);
-        let Some(mut session) = Session::open(server, lineage, inner.limits).await? else {
+        let Some(mut session) = open(database, database.inner.limits).await? else {
             return Ok(true);
         };
         let size = session.run(SIZE).await?.unwrap_or(0);
@@ -132,4 +145,12 @@ impl Reserve {
         self.held = Some((session, 0));
         Ok(false)
     }
+}
+
+async fn open(database: &Database, limits: Limits) -> Result<Option<Session>, DriverError> {
+    let inner = &database.inner;
+    let Target::Server(server) = &inner.dsn.target else {
+        return Ok(None);
+    };
+    Session::open(server, inner.timeline.lineage(database.engine()), limits).await
 }

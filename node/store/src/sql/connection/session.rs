@@ -30,4 +30,9 @@ impl Session {
         let response = within(self.limits.response(), self.connection.driver.plain(text)).await;
         Ok(response.ok_or_else(DriverError::timeout)??.number(0))
     }
+
+    /// Closes the connection in a way that the server does not log as aborted.
+    pub(crate) async fn close(self) {
+        self.connection.driver.close().await;
+    }
 }
