@@ -1,5 +1,6 @@
 //! Simulated databases, with locks, failed commits and commits of unknown outcome.
 
+pub(crate) mod disk;
 pub(crate) mod fence;
 mod statement;
 mod transaction;

@@ -7,7 +7,7 @@
 
 mod administrator;
 mod leader;
-mod steps;
+pub(crate) mod steps;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -86,7 +86,7 @@ impl Key {
 pub(crate) struct Contents {
     pub(crate) version: u64,
     row: Row,
-    list: BTreeSet<ConversationId>,
+    pub(crate) list: BTreeSet<ConversationId>,
     classes: Vec<Member>,
 }
 

@@ -5,6 +5,7 @@ use tim_core::id::{Slot, Term};
 use tim_core::repartition::{Done, Plan, Step, StepError};
 
 use crate::database::Database;
+use crate::database::disk::DELETED;
 use crate::database::fence::{Contents, Fence, Key, State};
 use crate::options::Mutation;
 
@@ -19,7 +20,7 @@ fn refused(reason: &str) -> StepError {
 
 /// A transaction of a step.
 #[derive(Debug, Clone)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Begin,
     /// Writes rows that were read from the source. Only the initial copy has a checkpoint.
     Write {
@@ -31,22 +32,22 @@ pub(super) enum Stage {
 }
 
 /// The result of a [`Stage`].
-pub(super) enum Next {
+pub(crate) enum Next {
     Stage(Stage),
     Done(Done),
 }
 
 /// One step's view of the databases.
-pub(super) struct Move<'a> {
-    pub(super) databases: &'a mut [Database],
-    pub(super) source: usize,
-    pub(super) target: usize,
-    pub(super) plan: &'a Plan,
-    pub(super) term: Term,
-    pub(super) now: u64,
+pub(crate) struct Move<'a> {
+    pub(crate) databases: &'a mut [Database],
+    pub(crate) source: usize,
+    pub(crate) target: usize,
+    pub(crate) plan: &'a Plan,
+    pub(crate) term: Term,
+    pub(crate) now: u64,
     /// Every key of the plan's range, in order.
-    pub(super) keys: Vec<Key>,
-    pub(super) mutation: Option<Mutation>,
+    pub(crate) keys: Vec<Key>,
+    pub(crate) mutation: Option<Mutation>,
 }
 
 impl Move<'_> {
@@ -55,7 +56,7 @@ impl Move<'_> {
     }
 
     /// Returns whether a database that the step needs is down.
-    pub(super) fn is_unreachable(&self, step: &Step) -> bool {
+    pub(crate) fn is_unreachable(&self, step: &Step) -> bool {
         let source = self.databases[self.source].down;
         let target = self.databases[self.target].down;
         match step {
@@ -66,7 +67,7 @@ impl Move<'_> {
     }
 
     /// Returns whether a transaction holds a fence that the step must lock.
-    pub(super) fn is_blocked(&self, step: &Step) -> bool {
+    pub(crate) fn is_blocked(&self, step: &Step) -> bool {
         let from = self.plan.from;
         let target = &self.databases[self.target];
         match step {
@@ -82,7 +83,7 @@ impl Move<'_> {
         }
     }
 
-    pub(super) fn run(&mut self, step: &Step, stage: Stage) -> Result<Next, StepError> {
+    pub(crate) fn run(&mut self, step: &Step, stage: Stage) -> Result<Next, StepError> {
         match stage {
             Stage::Begin => self.begin(step),
             Stage::Write { rows, checkpoint } => self.write(rows, checkpoint),
@@ -254,7 +255,8 @@ impl Move<'_> {
         }))
     }
 
-    /// Writes copied rows under the target's fence. A lower version never overwrites a higher one.
+    /// Writes copied rows under the target's fence. A lower version never overwrites a higher one, except that
+    /// a drain deletes what the source no longer has.
     fn write(&mut self, rows: Vec<(Key, Contents)>, checkpoint: Option<usize>) -> Result<Next, StepError> {
         if !self.has(Mutation::StaleCopier) {
             self.check_accepts_copies()?;
@@ -263,7 +265,8 @@ impl Move<'_> {
         let mut copied = Vec::new();
         for (key, contents) in rows {
             copied.push((key, contents.version));
-            if contents.version >= target.version(key) {
+            let is_deletion = checkpoint.is_none() && contents.version == DELETED;
+            if is_deletion || contents.version >= target.version(key) {
                 target.replace(key, contents);
             }
         }
@@ -291,17 +294,20 @@ impl Move<'_> {
         Ok(Done::Drained { left })
     }
 
-    /// Compares the next chunk. The verification cursor is the number of chunks already compared.
+    /// Compares and repairs the next chunk. The verification cursor is the number of chunks already compared.
     fn verify(&mut self, chunks: usize) -> Outcome {
         let mut equal = true;
         let mut rows = 0;
         let mut next = None;
         if !self.has_moved()? {
             self.check_accepts_copies()?;
-            let source = &self.databases[self.source];
-            let target = &self.databases[self.target];
             for key in self.keys.iter().skip(chunks * CHUNK).take(CHUNK) {
-                equal &= source.changes.contains_key(key) || source.read(*key) == target.read(*key);
+                let source = &self.databases[self.source];
+                let original = source.read(*key);
+                if !source.changes.contains_key(key) && original != self.databases[self.target].read(*key) {
+                    self.databases[self.target].replace(*key, original);
+                    equal = false;
+                }
                 rows += 1;
             }
             next = ((chunks + 1) * CHUNK < self.keys.len()).then(|| vec![chunks as u8 + 1]);
@@ -464,7 +470,7 @@ fn is_closing(fence: &Fence, attempt: u32) -> bool {
 }
 
 /// Opens the database that the fence `moved` points to, as any node may. Returns whether it has been opened.
-pub(super) fn open_target(target: &mut Database, moved: &Fence, marks_late: bool) -> bool {
+pub(crate) fn open_target(target: &mut Database, moved: &Fence, marks_late: bool) -> bool {
     let Some(fence) = target.fence_mut(moved.from) else {
         return false;
     };

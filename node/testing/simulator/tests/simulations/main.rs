@@ -1,6 +1,7 @@
 //! Seeded simulations, with and without planted bugs.
 
 mod datacenters;
+mod disks;
 mod federation;
 mod full_mutations;
 mod overload;
