@@ -25,6 +25,7 @@ from benchmarks.history import history
 from benchmarks.idle import idle
 from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
+from benchmarks.many_databases import many_databases
 from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
 from benchmarks.room import ENCODINGS, room
@@ -93,6 +94,12 @@ def add_node_parts(add: AddParser) -> None:
     part.add_argument("--beside", nargs="+", choices=QUERIES, default=[], help="measure others' latency beside these")
     part.add_argument("--highest-rate", type=positive, metavar="RATE", help="search for it, from RATE per node")
     part.add_argument("--p99-millis", type=positive, default=100, help="delivery p99 limit of the highest rate")
+    part.add_argument("--top-statements", type=positive, metavar="N", help="list the N most frequent SQL statements")
+    part = add(many_databases, "compare a node's cost on few databases and on many", builds, client_flags())
+    part.add_argument("--databases", nargs="+", type=positive, default=[4, 64], help="each is compared with the first")
+    part.add_argument("--rate", type=positive, default=300, help="messages/s")
+    part.add_argument("--sessions", type=positive, default=1_024, help="online accounts, a multiple of 32")
+    part.add_argument("--database-delay", type=positive, metavar="MILLIS", help="added to each round trip")
     part.add_argument("--top-statements", type=positive, metavar="N", help="list the N most frequent SQL statements")
     part = add(direct, "send bare one-to-one messages, and measure memory per session", builds, database)
     part.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="in this order")

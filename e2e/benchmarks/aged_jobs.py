@@ -105,7 +105,7 @@ def restore(site: AgedSite) -> Iterator[Work]:
         back_up(site, "full")
     with site.spare_server() as target:
         path = target.data.parent / "bench.yaml"
-        path.write_text(manifest(Shape(1, 1), [target]))
+        path.write_text(manifest(Shape(1, 1), [target.dsn]))
 
         def work() -> str:
             _, memory = tim(site, path.parent, "restore", place, path, "--storage-key-file", key)

@@ -6,6 +6,10 @@ from pathlib import Path
 
 from .support import free_port, run
 
+# PostgreSQL's default for a server.
+CONNECTIONS_PER_DATABASE = 100
+CONNECTIONS_MAX = 2_000
+
 
 class Postgres:
     """A private server with the default configuration."""
@@ -36,6 +40,16 @@ class Postgres:
 
     def sql(self, text: str) -> str:
         return run(self.bin / "psql", "-XAtq", self.dsn, "-c", text)
+
+    def add_databases(self, count: int) -> None:
+        """Creates the databases of `dsn_of`, and restarts the server with connections for them."""
+        for number in range(count):
+            self.sql(f"CREATE DATABASE d{number}")
+        self.sql(f"ALTER SYSTEM SET max_connections = {min(count * CONNECTIONS_PER_DATABASE, CONNECTIONS_MAX)}")
+        self.restart()
+
+    def dsn_of(self, number: int) -> str:
+        return self.dsn.replace("/postgres?", f"/d{number}?")
 
     def count(self, table: str) -> int:
         return int(self.sql(f"SELECT count(*) FROM {table}"))

@@ -50,6 +50,8 @@ class Shape:
     # PostgreSQL servers with equal shares of the slots. With none, the node uses SQLite.
     databases: int
     has_limits: bool = False
+    # Puts all databases on one server.
+    shares_server: bool = False
     empty_databases: int = 0
     counts_statements: bool = False
     database_delay_millis: float = 0
@@ -108,8 +110,8 @@ def install(root: Path, tim: Path, node: Path) -> Path:
     return directory / "tim"
 
 
-def manifest(shape: Shape, databases: list[Postgres]) -> str:
-    names = [f"d{number}" for number in range(len(databases))]
+def manifest(shape: Shape, dsns: list[str]) -> str:
+    names = [f"d{number}" for number in range(len(dsns))]
     layout = [{"from": SLOTS * n // shape.databases, "database": names[n]} for n in range(shape.databases)]
     config: Figures = {
         "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
@@ -118,7 +120,7 @@ def manifest(shape: Shape, databases: list[Postgres]) -> str:
     for section, keys in shape.config.items():
         config[section] = config.get(section, {}) | keys
     spec: Figures = {"replicas": shape.nodes, "config": {"inline": config}}
-    if databases:
+    if dsns:
         spec["databases"] = [{"name": name, "dsnSecretRef": {"name": name}} for name in names]
         spec["partitioning"] = {"layout": layout}
     clusters = [
@@ -126,8 +128,8 @@ def manifest(shape: Shape, databases: list[Postgres]) -> str:
         for name, more in shape.clusters.items()
     ]
     secrets = [
-        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {"dsn": database.dsn}}
-        for name, database in zip(names, databases, strict=True)
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": {"dsn": dsn}}
+        for name, dsn in zip(names, dsns, strict=True)
     ]
     return "\n---\n".join(map(json.dumps, [*clusters, *secrets]))
 
@@ -155,13 +157,21 @@ class Deployment:
         return figures
 
     def start(self) -> None:
-        in_parallel(self.start_database, range(self.shape.databases + self.shape.empty_databases))
+        in_parallel(self.start_database, range(1 if self.shape.shares_server else self.database_count()))
         self.processes.callback(self.stop_nodes)
         self.start_nodes()
 
+    def database_count(self) -> int:
+        return self.shape.databases + self.shape.empty_databases
+
+    def dsns(self) -> list[str]:
+        if self.shape.shares_server:
+            return [self.databases[0].dsn_of(number) for number in range(self.database_count())]
+        return [database.dsn for database in self.databases]
+
     def start_nodes(self) -> None:
         path = self.directory / "bench.yaml"
-        path.write_text(manifest(self.shape, self.databases))
+        path.write_text(manifest(self.shape, self.dsns()))
         run(self.program, "--dir", self.directory, "up", path, "--detach", "--port", free_port())
         self.settle()
 
@@ -189,6 +199,8 @@ class Deployment:
         directory.chmod(0o711)
         database = self.processes.enter_context(closing(Postgres(directory)))
         self.databases.append(database)
+        if self.shape.shares_server:
+            database.add_databases(self.database_count())
         if self.shape.counts_statements:
             self.counters.append(self.processes.enter_context(counting_statements(database)))
         if self.shape.database_delay_millis:

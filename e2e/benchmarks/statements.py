@@ -12,8 +12,11 @@ from .databases import Postgres
 # The counter's own statements run in another database than the node's.
 OWN_DATABASE = "template1"
 STATEMENTS = """
-SELECT coalesce(jsonb_agg(jsonb_build_array(query, calls, total_exec_time) ORDER BY calls DESC), '[]')
-FROM pg_stat_statements WHERE dbid = (SELECT oid FROM pg_database WHERE datname = 'postgres')
+SELECT coalesce(jsonb_agg(jsonb_build_array(query, calls, milliseconds) ORDER BY calls DESC), '[]')
+FROM (
+    SELECT query, sum(calls) AS calls, sum(total_exec_time) AS milliseconds FROM pg_stat_statements
+    WHERE dbid <> (SELECT oid FROM pg_database WHERE datname = current_database()) GROUP BY query
+) AS statements
 """
 
 
@@ -51,6 +54,9 @@ class StatementCounter:
 def counting_statements(database: Postgres) -> Iterator[StatementCounter]:
     """Restarts the server to load the extension."""
     database.sql("ALTER SYSTEM SET shared_preload_libraries = pg_stat_statements")
+    # Each database of the server has its own entries.
+    with (database.data / "postgresql.conf").open("a") as settings:
+        print("pg_stat_statements.max = 50000", file=settings)
     database.restart()
     dsn = f"{database.dsn}&dbname={OWN_DATABASE}&options=-cstatement_timeout%3D60s"
     command = [str(database.bin / "psql"), "-XAtq", "-v", "ON_ERROR_STOP=1", dsn]
