@@ -117,8 +117,8 @@ causes! {
         name: "repartition_awaits_rollout",
         reason: "RolloutInProgress",
         what: "The repartition is waiting for a rolling update.",
-        why: "Some nodes run a different version or configuration than the others.",
-        meaning: "Nothing was changed. The repartition starts once all nodes are updated.",
+        why: "Some nodes run a different version than the others, or the operator has not yet seen the latest change to the cluster.",
+        meaning: "Nothing was changed. The repartition starts once the running nodes have one version.",
         remedy: "complete or revert the rolling update",
         severity: Retried,
     }
@@ -237,7 +237,7 @@ causes! {
         name: "repartition_layout_halted",
         reason: "LayoutHalted",
         what: "The operator has stopped applying the partition layout.",
-        why: "A TimRepartition that it created failed, was cancelled or was rolled back.",
+        why: "A TimRepartition that it created was cancelled or rolled back, or has failed on data that needs an administrator.",
         meaning: "The cluster keeps serving with its current partition map.",
         remedy: "delete that TimRepartition to retry it, or change spec.partitioning.layout or, in Balanced mode, the weights",
         severity: Stays,
@@ -319,7 +319,7 @@ causes! {
         what: "The copy has filled a disk that serves chat.",
         why: "The target ran out of space before the copy was complete. It serves other ranges, or may share its disk with a database that does.",
         meaning: "The repartition fails and deletes its copy, so that chat has space again. The source still serves the range.",
-        remedy: "add space to the target or choose another one; in Balanced mode, set its capacity in spec.databases, and delete the failed step",
+        remedy: "add space to the target or choose another one; in Balanced mode, also set its capacity in spec.databases. The operator retries the steps of a layout",
         severity: Stays,
     }
 
@@ -327,7 +327,7 @@ causes! {
         name: "repartition_held",
         reason: "Held",
         what: "The operator is holding the repartition.",
-        why: "The nodes run different versions, or its balanced plan is waiting for a maintenance window, an approval or a healthy cluster.",
+        why: "The nodes run different versions or cannot reach one of its two databases, or its balanced plan is waiting for a maintenance window or an approval.",
         meaning: "The repartition keeps its progress, and continues by itself afterwards.",
         remedy: "wait, or meet the condition that the message names",
         severity: Retried,
@@ -361,6 +361,16 @@ causes! {
         meaning: "Messaging continues. The nodes delete the copy when the database works again, and no account deletion completes until then.",
         remedy: "restore the database; or destroy its data, and remove it from spec.databases",
         severity: Retried,
+    }
+
+    DATABASE_UNUSED = "TIM-R137" {
+        name: "repartition_database_unused",
+        reason: "DatabaseUnused",
+        what: "A database holds no slots, and nothing will move any to it.",
+        why: "In Manual mode, adding a database moves no data. In Declarative mode, the layout does not name it.",
+        meaning: "The cluster keeps serving from its other databases.",
+        remedy: "set spec.partitioning.mode to Balanced and remove the layout, give the database a range, or remove it from spec.databases",
+        severity: Stays,
     }
 
     UNEVEN = "TIM-R140" {
