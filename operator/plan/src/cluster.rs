@@ -18,6 +18,7 @@ mod replacement;
 mod returns;
 mod revocation;
 mod rollout;
+pub(crate) mod sqlite;
 mod status;
 mod storage_key;
 mod trial;
@@ -41,7 +42,7 @@ pub use disruption::DisruptedNode;
 pub(crate) use facts::is_healthy;
 use problems::{Area, Problem};
 pub use returns::Returns;
-pub(crate) use rollout::window::next_opening;
+pub(crate) use rollout::window::{next_closing, next_opening};
 pub(crate) use trial::{FallbackReason, fallback_reason, is_rolled_out};
 
 /// Requeue interval while a change is in progress.
@@ -92,7 +93,7 @@ pub fn plan(observed: &Observed) -> Plan {
     let mut problems = managed.take_problems(problems::find(observed, &intent));
     let blocked = problems.iter().any(|problem| problem.blocks);
     let mut work = Work {
-        layout: managed.layout(observed, &intent, blocked),
+        layout: managed.layout(observed, &intent),
         managed,
         rollout: rollout::assess(observed, &intent),
         backup: backup::schedule(observed, &intent),

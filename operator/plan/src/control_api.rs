@@ -10,7 +10,7 @@ use tim_proto::control::v1::{
 
 use crate::databases::DatabaseCause;
 use crate::observed::{NodeReport, ReportedDrain, ReportedInput, ReportedRange, ReportedState};
-use crate::repartition::{Hold, Kind, OperationReport, Settings, Start};
+use crate::repartition::{Hold, Kind, OperationReport, Settings, Start, TimedHold};
 
 /// Maximum write pause at the cutover, in milliseconds. The spec has no field for it.
 const WRITE_PAUSE_MAX_MILLIS: u32 = 1_000;
@@ -161,11 +161,13 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
         RepartitionPhase::RollingBack => Phase::RollingBack,
         RepartitionPhase::RolledBack => Phase::RolledBack,
     };
-    let hold = match operation.hold() {
-        RepartitionHold::Unspecified => Hold::None,
-        RepartitionHold::Cutover => Hold::Cutover,
-        RepartitionHold::Copy => Hold::Copy,
-    };
+    let hold = reported_hold(operation.hold());
+    let timed_hold = operation.timed_hold.and_then(|timed| {
+        Some(TimedHold {
+            hold: reported_hold(timed.hold()),
+            from: time(timed.from_unix_ms)?,
+        })
+    });
     OperationReport {
         phase,
         source: operation.source_database,
@@ -190,6 +192,7 @@ pub fn operation_report(operation: Repartition) -> OperationReport {
             rollback_window_seconds: operation.rollback_window_seconds,
             rollback: operation.rollback,
             hold,
+            timed_hold,
         },
         eta_seconds: operation.eta_seconds,
         rows_per_second: operation.observed_rows_per_second,
@@ -245,26 +248,44 @@ pub fn start_request(start: &Start) -> StartRepartitionRequest {
         manual_cutover: start.manual_cutover,
         rollback_window_seconds: start.rollback_window_seconds,
         concurrent_max: start.concurrent_max,
-        timed_hold: None,
+        timed_hold: start.timed_hold.map(requested_timed_hold),
     }
 }
 
 /// Returns the request that replaces the settings of a running repartition.
 pub fn update_request(operation_id: &str, settings: &Settings) -> UpdateRepartitionRequest {
-    let hold = match settings.hold {
-        Hold::None => RepartitionHold::Unspecified,
-        Hold::Cutover => RepartitionHold::Cutover,
-        Hold::Copy => RepartitionHold::Copy,
-    };
     UpdateRepartitionRequest {
         operation_id: operation_id.to_owned(),
-        hold: hold.into(),
+        hold: requested_hold(settings.hold).into(),
         paused: settings.paused,
         approved: settings.approved,
         rows_per_second: settings.rows_per_second,
         rollback_window_seconds: settings.rollback_window_seconds,
         rollback: settings.rollback,
-        timed_hold: None,
+        timed_hold: settings.timed_hold.map(requested_timed_hold),
+    }
+}
+
+fn reported_hold(hold: RepartitionHold) -> Hold {
+    match hold {
+        RepartitionHold::Unspecified => Hold::None,
+        RepartitionHold::Cutover => Hold::Cutover,
+        RepartitionHold::Copy => Hold::Copy,
+    }
+}
+
+fn requested_hold(hold: Hold) -> RepartitionHold {
+    match hold {
+        Hold::None => RepartitionHold::Unspecified,
+        Hold::Cutover => RepartitionHold::Cutover,
+        Hold::Copy => RepartitionHold::Copy,
+    }
+}
+
+fn requested_timed_hold(timed: TimedHold) -> control::TimedHold {
+    control::TimedHold {
+        hold: requested_hold(timed.hold).into(),
+        from_unix_ms: timed.from.as_millisecond(),
     }
 }
 

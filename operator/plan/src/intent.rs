@@ -21,6 +21,7 @@ pub(crate) const HASH_DIGITS: usize = 12;
 pub struct Intent {
     /// Name of the cluster.
     pub name: String,
+    /// That of the spec, but 1 while the data has yet to leave a SQLite database.
     pub replicas: u32,
     pub image: String,
     /// Hash of the image and configuration. Nodes with another revision are replaced.
@@ -40,11 +41,15 @@ impl Intent {
             .workload
             .as_ref()
             .and_then(|workload| workload.default_image.as_deref());
-        Self::new(
+        let mut intent = Self::new(
             &observed.cluster,
             pinned_image(&observed.cluster, on_workload).unwrap_or(&observed.default_image),
             &observed.config_secrets,
-        )
+        );
+        if !crate::cluster::sqlite::being_left(observed).is_empty() {
+            intent.replicas = 1;
+        }
+        intent
     }
 
     /// Derives the intent from a spec. `default_image` is the one recorded at cluster creation, or else the

@@ -91,7 +91,7 @@ pub fn steps_in_order(map: &[Range], layout: &[Range], intervals: &[(u32, u32)])
     steps
 }
 
-fn holder(layout: &[Range], slot: u32) -> Option<&str> {
+pub(crate) fn holder(layout: &[Range], slot: u32) -> Option<&str> {
     let below = layout.iter().filter(|range| range.from <= slot);
     Some(&below.max_by_key(|range| range.from)?.database)
 }

@@ -508,6 +508,8 @@ pub struct RepartitionSummary {
     pub pending: Option<Operation>,
     /// What it is waiting for, if an administrator can end the wait.
     pub awaits: Option<Awaits>,
+    /// Another cause for which it moves no rows.
+    pub delay: Option<String>,
 }
 
 /// A wait of a repartition that an administrator can end.
@@ -568,6 +570,17 @@ impl RepartitionSummary {
                 RepartitionPhase::Switched => Some(Awaits::WindowEnd),
                 _ => None,
             }),
+            delay: status.and_then(crate::repartition::delay).map(str::to_owned),
         })
+    }
+
+    /// Returns what it waits for, or `None` if it is working or about to.
+    pub fn describe_delay(&self) -> Option<String> {
+        let name = &self.name;
+        match (self.awaits, &self.delay) {
+            (_, Some(cause)) => Some(format!("waiting for {name}: {cause}")),
+            (Some(awaits), None) => Some(format!("waiting for {name}{}", awaits.explanation())),
+            (None, None) => None,
+        }
     }
 }

@@ -6,6 +6,7 @@
 
 mod checks;
 mod concurrency;
+mod dangers;
 mod hold;
 mod movement;
 mod record;
@@ -27,10 +28,12 @@ use crate::observed::{NodeReport, RepartitionSummary, ReportedRange};
 
 pub(crate) use checks::{defers_rollout, is_blocked};
 pub use concurrency::Concurrency;
-pub use hold::Hold;
+pub(crate) use dangers::RunningNodes;
+pub use hold::{Hold, TimedHold};
 pub use movement::{Kind, Movement, Request, describe};
 pub(crate) use record::{first_created, last_status};
 pub use record::{missing_annotation, operation_id};
+pub(crate) use status::delay;
 
 /// Requeue interval until the repartition has finished.
 const REQUEUE_BUSY: Duration = Duration::from_secs(2);
@@ -65,6 +68,11 @@ impl Observed {
     fn concurrency(&self) -> Concurrency {
         let reports = self.nodes.iter().map(|(_, report)| report);
         Concurrency::of(self.cluster.as_ref(), reports)
+    }
+
+    fn running_nodes(&self) -> RunningNodes<'_> {
+        let nodes = self.nodes.iter().map(|(name, report)| (name.as_str(), report));
+        RunningNodes(nodes.collect())
     }
 
     /// Returns whether any node can only run a split with default settings.
@@ -141,8 +149,9 @@ pub struct Settings {
     pub rollback_window_seconds: u32,
     /// Whether a rollback is requested.
     pub rollback: bool,
-    /// It follows from the cluster, not from the spec.
+    /// The holds follow from the cluster, not from the spec.
     pub hold: Hold,
+    pub timed_hold: Option<TimedHold>,
 }
 
 impl Settings {
@@ -155,6 +164,7 @@ impl Settings {
             rollback_window_seconds: rollback.window_seconds,
             rollback: rollback.requested,
             hold: Hold::None,
+            timed_hold: None,
         }
     }
 }
@@ -173,6 +183,7 @@ pub struct Start {
     pub rollback_window_seconds: u32,
     /// How many repartitions may run, with this one.
     pub concurrent_max: u32,
+    pub timed_hold: Option<TimedHold>,
 }
 
 impl Start {
@@ -186,6 +197,7 @@ impl Start {
             manual_cutover: spec.cutover.policy == CutoverPolicy::Manual,
             rollback_window_seconds: settings.rollback_window_seconds,
             concurrent_max: 1,
+            timed_hold: None,
         })
     }
 
@@ -329,10 +341,12 @@ fn next(observed: &Observed, waiting: bool) -> Option<Action> {
     if waiting || spec.paused || is_withdrawn(spec) || observed.known != OperationLookup::Nothing {
         return None;
     }
-    Some(Action::Start(Start {
-        concurrent_max: observed.concurrency().limit,
-        ..Start::new(operation_id(&observed.repartition), spec)?
-    }))
+    let mut start = Start::new(operation_id(&observed.repartition), spec)?;
+    // An earlier divide may have changed where the range begins.
+    start.request.range = describe(&spec.operation, &observed.ranges).ok()?.range;
+    start.concurrent_max = observed.concurrency().limit;
+    start.timed_hold = hold::at_window_end(observed);
+    Some(Action::Start(start))
 }
 
 /// Returns the request that brings a running operation in line with the object.
@@ -362,7 +376,7 @@ fn changed_settings(observed: &Observed, report: &OperationReport) -> Option<Set
     wanted.rollback |= present.rollback;
     wanted.paused &= !deleting && !wanted.rollback;
     if !wanted.rollback {
-        hold::apply(observed, report.phase, &mut wanted);
+        hold::apply(observed, report, &mut wanted);
     }
     match report.phase {
         _ if report.phase.is_final() || wants_cancel(observed, report) => return None,
@@ -371,6 +385,7 @@ fn changed_settings(observed: &Observed, report: &OperationReport) -> Option<Set
             wanted = Settings {
                 paused: wanted.paused,
                 hold: wanted.hold,
+                timed_hold: wanted.timed_hold,
                 ..present
             };
         }
@@ -423,7 +438,9 @@ fn ends_unattended(observed: &Observed, before: &TimRepartitionStatus) -> bool {
     let (phase, paused) = match running(observed) {
         Some(report) => (
             report.phase,
-            report.settings.paused || report.settings.hold != Hold::None,
+            report.settings.paused
+                || report.settings.hold != Hold::None
+                || report.settings.timed_hold.is_some(),
         ),
         None => (
             before.phase,

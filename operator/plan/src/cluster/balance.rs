@@ -11,12 +11,12 @@ use jiff::SignedDuration;
 use tim_catalogue::{Report, repartition::DATABASE_FULL};
 use tim_crds::{
     TimRepartition,
-    cluster::{BalancePlan, BalanceState, BalanceStatus, PlanApproval, Range},
+    cluster::{BalancePlan, BalanceState, BalanceStatus, PlanApproval},
     repartition::RepartitionPhase,
 };
 
 use super::{
-    data_intact, facts,
+    data_intact,
     layout::{self, Outcome, State},
     rollout::window,
 };
@@ -41,12 +41,7 @@ pub(super) fn stored(observed: &Observed) -> Option<&BalanceStatus> {
     observed.cluster.status.as_ref()?.balance.as_ref()
 }
 
-pub(super) fn plan(
-    observed: &Observed,
-    intent: &Intent,
-    ranges: &[ReportedRange],
-    blocked: Option<&str>,
-) -> Outcome {
+pub(super) fn plan(observed: &Observed, intent: &Intent, ranges: &[ReportedRange]) -> Outcome {
     let before = stored(observed);
     let spec = &observed.cluster.spec;
     let measured = Measured::of(observed);
@@ -61,10 +56,14 @@ pub(super) fn plan(
                     .then(|| "waiting for a fresh sample".to_owned()),
                 Err(reason) => Some(reason.clone()),
             };
-            let obstacle = blocked
-                .map(str::to_owned)
-                .or_else(|| unhealthy(observed, intent, &inputs.map, plan));
-            pursue(&inputs, plan, obstacle.or(unmeasured), &mut hold)
+            // A plan that has begun no longer depends on the sample, which any database can make fail.
+            let unmeasured = unmeasured.filter(|_| !plan.started);
+            pursue(
+                &inputs,
+                plan,
+                suspension(observed, intent).or(unmeasured),
+                &mut hold,
+            )
         }
         (None, Err(reason)) => {
             hold = Some(reason.clone());
@@ -141,8 +140,8 @@ fn rest(inputs: &Inputs<'_>, measured: &Measured<'_>, is_uneven: bool) -> (Outco
     (outcome, activity)
 }
 
-/// Starts or continues a plan, unless there is an obstacle or it must wait. Sets `unmet` to the first of its
-/// conditions that does not hold.
+/// Starts or continues a plan, unless there is an obstacle or it must wait. Sets `unmet` to the first
+/// condition of the whole plan that does not hold. Those of a single step are in `layout`.
 fn pursue(
     inputs: &Inputs<'_>,
     plan: &mut BalancePlan,
@@ -176,7 +175,7 @@ fn pursue(
         hold,
         &fits,
     );
-    if hold.is_none() {
+    if hold.is_none() && !outcome.is_obstructed {
         let overdue = observed
             .layout_steps
             .iter()
@@ -190,7 +189,7 @@ fn pursue(
     if !plan.started {
         inputs.correct_duration(plan, &remaining);
     }
-    plan.started |= wait.is_none();
+    plan.started |= wait.is_none() && !outcome.is_obstructed;
     if plan.started {
         progress::update(plan, &remaining, &observed.layout_steps);
     }
@@ -199,36 +198,44 @@ fn pursue(
     }
     let activity = match (&outcome.state, wait) {
         (State::Halted(report), _) => (BalanceState::Halted, describe(report)),
-        (State::Converging(_), Some(wait)) => wait,
+        (State::Converging(_) | State::Delayed(_), Some(wait)) => wait,
         (State::Converging(message), None) => (BalanceState::Moving, message.clone()),
-        _ => (
-            BalanceState::Moving,
-            "the last step has cut over, and is finishing".into(),
-        ),
+        (State::Delayed(message), None) => (BalanceState::Waiting, message.clone()),
+        _ => finishing(observed),
     };
     (outcome, activity)
 }
 
-/// Returns why the cluster is not fit for a step.
-fn unhealthy(observed: &Observed, intent: &Intent, map: &[Range], plan: &BalancePlan) -> Option<String> {
+/// Describes a plan whose last step has cut over.
+fn finishing(observed: &Observed) -> Activity {
+    let mut started = observed.repartitions.iter().filter(|other| other.started);
+    match started.find(|_| !layout::has_working_step(observed)) {
+        Some(other) => (BalanceState::Waiting, waiting_for(other)),
+        None => (
+            BalanceState::Moving,
+            "the last step has cut over, and is finishing".into(),
+        ),
+    }
+}
+
+fn waiting_for(other: &RepartitionSummary) -> String {
+    let delay = other.describe_delay();
+    delay.unwrap_or_else(|| format!("waiting for {}", other.name))
+}
+
+/// Returns why no step of any plan may run.
+fn suspension(observed: &Observed, intent: &Intent) -> Option<String> {
     if intent.paused {
         return Some("waiting until the cluster is no longer paused".into());
-    }
-    if observed.nodes.len() != intent.replicas as usize || !observed.nodes.iter().all(facts::is_healthy) {
-        return Some("waiting until all nodes are serving".into());
     }
     // Lost rows distort the shares, and an administrator may still want to recover that database.
     if data_intact::condition(observed).is_some_and(|condition| condition.status == "False") {
         return Some("waiting until the rewind in the condition DataIntact is acknowledged".into());
     }
-    let nodes = observed.nodes.iter();
-    let reports = nodes.filter_map(|node| Some((node.name.as_str(), node.report.as_ref()?)));
-    let mut used = map.iter().chain(&plan.layout);
-    let report = used.find_map(|range| crate::databases::unopened(&range.database, reports.clone()))?;
-    Some(report.observed().to_owned())
+    None
 }
 
-/// Returns what the next step waits for on a healthy cluster.
+/// Returns the repartition, approval or window that the whole plan waits for.
 fn wait(observed: &Observed, plan: &BalancePlan) -> Option<Activity> {
     // Its cutover would outdate the plan. The step of an earlier plan is cancelled, or belongs to this one.
     let mut others = observed
@@ -238,11 +245,7 @@ fn wait(observed: &Observed, plan: &BalancePlan) -> Option<Activity> {
     if !plan.started
         && let Some(other) = others.find(|other| other.awaits != Some(Awaits::WindowEnd))
     {
-        let remedy = other.awaits.map_or("", Awaits::explanation);
-        return Some((
-            BalanceState::Waiting,
-            format!("waiting for {}{remedy}", other.name),
-        ));
+        return Some((BalanceState::Waiting, waiting_for(other)));
     }
     let settings = observed.cluster.spec.partitioning.balance.as_ref()?;
     if settings.approval == PlanApproval::Manual && settings.approved_plan.as_ref() != Some(&plan.id) {

@@ -4,6 +4,7 @@
 //! before any action relies on it. So a restarted operator makes the same decisions.
 
 mod created;
+mod retries;
 mod schedule;
 
 use std::collections::BTreeMap;
@@ -16,7 +17,7 @@ use tim_crds::{
     repartition::{ClusterRef, Cutover, Rollback, Throttle},
 };
 
-use super::{balance, facts};
+use super::{balance, facts, sqlite};
 use crate::{
     action::Action,
     intent::{Intent, hash},
@@ -26,6 +27,8 @@ use crate::{
     repartition::{Concurrency, Movement},
 };
 use created::Steps;
+use retries::Retries;
+use schedule::{Next, Obstacles};
 
 /// Remaining steps that the status lists.
 const STEPS_SHOWN_MAX: usize = 16;
@@ -40,6 +43,10 @@ pub(super) struct Outcome {
     pub(super) uneven: Option<Report>,
     /// A database that is too close to its capacity.
     pub(super) full: Option<Report>,
+    /// Why a step keeps failing.
+    pub(super) failing: Option<Report>,
+    /// Whether every step that is due has an obstacle.
+    pub(super) is_obstructed: bool,
 }
 
 /// How far the map is from the layout.
@@ -49,16 +56,18 @@ pub(super) enum State {
     Manual,
     MapUnknown,
     Reached,
-    /// Steps remain; the text says what is running or awaited.
+    /// A step is working or about to start; the text says which, and names the delay of any other.
     Converging(String),
+    /// Steps remain, and no rows move; the text says why.
+    Delayed(String),
     /// A step did not complete, and an administrator must decide what follows.
     Halted(Report),
 }
 
-/// Plans the next step. No step is created while `blocked`.
-pub(super) fn plan(observed: &Observed, intent: &Intent, blocked: bool) -> Outcome {
+/// Plans the next step.
+pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
     let partitioning = &observed.cluster.spec.partitioning;
-    if partitioning.mode.is_manual() {
+    if partitioning.mode.is_manual() && sqlite::being_left(observed).is_empty() {
         return Outcome::default();
     }
     // A starting node guesses ranges from the layout, and reports them with version or epoch 0.
@@ -77,19 +86,17 @@ pub(super) fn plan(observed: &Observed, intent: &Intent, blocked: bool) -> Outco
             ..Outcome::default()
         };
     };
-    let hold = blocked.then_some("waiting until the error in the Reconciled condition is fixed");
     if partitioning.mode.is_balanced() {
-        return balance::plan(observed, intent, &report.ranges, hold);
+        return balance::plan(observed, intent, &report.ranges);
     }
-    let remaining = steps(&of(&report.ranges), &partitioning.layout, movable(observed));
-    converge(
-        observed,
-        &report.ranges,
-        partitioning.layout.clone(),
-        &remaining,
-        hold,
-        &|_| true,
-    )
+    let map = of(&report.ranges);
+    let layout = if partitioning.mode.is_manual() {
+        sqlite::layout(observed, &map)
+    } else {
+        partitioning.layout.clone()
+    };
+    let remaining = steps(&map, &layout, movable(observed));
+    converge(observed, &report.ranges, layout, &remaining, None, &|_| true)
 }
 
 pub(super) fn concurrency(observed: &Observed) -> Concurrency {
@@ -121,8 +128,11 @@ pub(super) fn converge(
     layout.sort_by_key(|range| range.from);
     let layout_hash = hash(&layout);
     let stored = stored(observed).filter(|stored| stored.layout_hash == layout_hash);
-    let due = schedule::due(observed, ranges, remaining, fits);
-    let steps = Steps::new(observed, stored, ranges, remaining);
+    let obstacles = Obstacles::new(observed, remaining);
+    let remaining = &schedule::reorder(&obstacles, ranges, &layout, remaining, fits);
+    let mut due = schedule::due(observed, ranges, remaining, fits);
+    due.retain(|step| obstacles.of(step).is_none());
+    let steps = Steps::new(observed, stored, ranges, remaining, &obstacles);
     let is_stored = stored.is_some_and(|stored| steps.agree_with(stored));
 
     let mut actions = Vec::new();
@@ -134,10 +144,12 @@ pub(super) fn converge(
     } else if let Some(report) = steps.halt() {
         State::Halted(report)
     } else {
+        let hold = obstacles.of_all().or(hold.map(str::to_owned));
         match (schedule::next(observed, ranges, &due, &steps), hold) {
-            (Err(reason), _) => State::Converging(reason),
-            (Ok(_), Some(reason)) => State::Converging(reason.into()),
-            (Ok(next), None) => {
+            (Next::Wait(awaited), _) => waiting(observed, awaited, remaining, &obstacles),
+            (_, Some(reason)) => State::Delayed(reason),
+            (Next::Soon(reason), None) => State::Converging(reason),
+            (Next::Start(next), None) => {
                 let number = steps.next_number();
                 if is_stored {
                     actions.push(Action::CreateRepartition(Box::new(new_step(
@@ -148,7 +160,8 @@ pub(super) fn converge(
             }
         }
     };
-    actions.extend(steps.expired().map(|name| Action::DeleteRepartition { name }));
+    let expired = steps.expired().filter(|name| !obstacles.retries.needs(name));
+    actions.extend(expired.map(|name| Action::DeleteRepartition { name }));
     let status = LayoutPlan {
         layout_hash,
         first_step: steps.first,
@@ -164,8 +177,36 @@ pub(super) fn converge(
         status: Some(status),
         state,
         actions,
+        failing: obstacles.retries.repeated_failure(),
+        is_obstructed: !remaining.is_empty() && (due.is_empty() || obstacles.of_all().is_some()),
         ..Outcome::default()
     }
+}
+
+/// Describes a layout whose next step cannot be created. `awaited` names the repartitions before it.
+fn waiting(
+    observed: &Observed,
+    awaited: Option<String>,
+    remaining: &[Movement],
+    obstacles: &Obstacles<'_>,
+) -> State {
+    let moves = remaining.iter().filter(|step| step.moves_data());
+    let obstacle = moves.chain(remaining).find_map(|step| obstacles.of(step));
+    let message = match (awaited, obstacle) {
+        (Some(awaited), Some(obstacle)) if !awaited.contains(&obstacle) => format!("{awaited}; {obstacle}"),
+        (awaited, obstacle) => awaited.or(obstacle).unwrap_or_default(),
+    };
+    if has_working_step(observed) {
+        State::Converging(message)
+    } else {
+        State::Delayed(message)
+    }
+}
+
+/// Returns whether an unfinished step reports no delay.
+pub(super) fn has_working_step(observed: &Observed) -> bool {
+    let mut all = observed.repartitions.iter();
+    all.any(|other| other.is_step && other.describe_delay().is_none())
 }
 
 fn step_name(cluster: &TimCluster, number: i64) -> String {

@@ -157,7 +157,7 @@ impl Outcome {
 
     /// Plans the layout. The balancer waits while no database has a weight, and does not claim to be done
     /// while a database is on its way.
-    pub(super) fn layout(&self, observed: &Observed, intent: &Intent, blocked: bool) -> layout::Outcome {
+    pub(super) fn layout(&self, observed: &Observed, intent: &Intent) -> layout::Outcome {
         let spec = &observed.cluster.spec;
         let mut databases = spec.databases.iter();
         let has_target = databases.any(|database| database.weight != Some(0) && !database.spare);
@@ -178,7 +178,7 @@ impl Outcome {
                 ..layout::Outcome::default()
             };
         }
-        let mut outcome = layout::plan(observed, intent, blocked);
+        let mut outcome = layout::plan(observed, intent);
         if let (Some(balance), Some(reason)) = (&mut outcome.balance, &self.pending)
             && matches!(balance.state, BalanceState::Balanced | BalanceState::Uneven)
         {

@@ -89,7 +89,7 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     }
     spec(observed, intent, &mut problems);
     secrets(observed, intent, &mut problems);
-    databases(observed, intent, &mut problems);
+    databases(observed, &mut problems);
     listener_certificates(observed, &mut problems);
     names_taken(observed, intent, &mut problems);
     let faults = observed
@@ -271,7 +271,7 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
     }
 }
 
-fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
+fn databases(observed: &Observed, problems: &mut Vec<Problem>) {
     for (index, database) in observed.cluster.spec.databases.iter().enumerate() {
         let reference = &database.dsn_secret_ref;
         let place = format!(
@@ -295,18 +295,8 @@ fn databases(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) 
         };
         problems.push(Problem::blocking(Area::Databases, report));
     }
-    let is_sqlite = |dsn: &Dsn| matches!(dsn, Dsn::Found { scheme } if scheme == "sqlite");
-    if observed.databases.values().any(is_sqlite) && intent.replicas > 1 && !observed.shared_disk {
-        let report = Report::new(
-            &configuration::SQLITE_ONE_REPLICA,
-            format!(
-                "databases: SQLite is local to one node, so replicas must be 1 (is {})",
-                intent.replicas
-            ),
-        )
-        .with_remedy("replicas: 1, or give databases a PostgreSQL or MySQL DSN");
-        problems.push(Problem::blocking(Area::Databases, report));
-    }
+    let refusal = super::sqlite::refusal(observed);
+    problems.extend(refusal.map(|report| Problem::blocking(Area::Databases, report)));
     removed_databases(observed, problems);
 }
 
@@ -360,7 +350,11 @@ fn removed_databases(observed: &Observed, problems: &mut Vec<Problem>) {
         problems.push(Problem::blocking(Area::Databases, report));
     }
     let is_moving = !observed.repartitions.is_empty() || !observed.cluster.spec.partitioning.mode.is_manual();
-    let retained = observed.databases.keys().filter(|name| is_removed(name));
+    let being_left = super::sqlite::being_left(observed);
+    let retained = observed
+        .databases
+        .keys()
+        .filter(|name| is_removed(name) && !being_left.contains(&name.as_str()));
     problems.extend(
         retained
             .filter_map(|name| usage.refusal(name))

@@ -4,6 +4,7 @@ mod conditions;
 mod data_centers;
 mod nodes;
 mod phase;
+mod unused;
 
 use tim_crds::{
     TimClusterStatus, Time,
@@ -36,6 +37,8 @@ struct StatusInputs<'a> {
     healthy: usize,
     /// Whether all nodes match the spec.
     settled: bool,
+    /// Why the pods that the spec asks for are not added yet.
+    deferred_pods: Option<String>,
 }
 
 pub(super) fn build(
@@ -66,6 +69,7 @@ pub(super) fn build(
         actions,
         healthy,
         settled,
+        deferred_pods: super::sqlite::wait(observed, &work.layout),
     };
     let (phase, phase_reason) = phase::of(&picture);
     let is_focus = |uid: &str| work.focus.as_ref().is_some_and(|focus| focus.uid == uid);

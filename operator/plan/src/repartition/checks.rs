@@ -5,12 +5,12 @@ use tim_crds::{TimCluster, TimRepartition, TimRepartitionStatus, repartition::Re
 
 use super::{Observed, OperationLookup, Start, changed_settings, hold, is_withdrawn, movement};
 use crate::condition::is_true;
-use crate::observed::{Awaits, RepartitionSummary};
+use crate::observed::{Awaits, RepartitionSummary, ReportedRange};
 
 /// Returns why the operation must wait, or `None` if it may start or has started.
 pub(super) fn waiting(observed: &Observed) -> Option<Report> {
     let spec = &observed.repartition.spec;
-    if matches!(observed.known, OperationLookup::Report(_)) || is_withdrawn(spec) {
+    if matches!(observed.known, OperationLookup::Report(_)) || is_withdrawn(spec) || is_divided(observed) {
         return None;
     }
     let name = &spec.cluster_ref.name;
@@ -48,19 +48,34 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
             format!("no node of {name} is reachable"),
         ));
     }
-    let invalid = movement::describe(&spec.operation, &observed.ranges).err();
-    invalid
-        .or_else(|| rollout(cluster, name))
+    let movement = match movement::describe(&spec.operation, &observed.ranges) {
+        Ok(movement) => movement,
+        Err(invalid) => return Some(invalid),
+    };
+    let nodes = observed.running_nodes();
+    unprocessed_change(cluster, name)
+        .or_else(|| nodes.mixed_versions())
         .or_else(|| Some(hold::of_plan(observed)?.1))
         .or_else(|| pending_repair(observed))
         .or_else(|| (observed.has_old_nodes() && !start.is_plain_split()).then(old_nodes))
-        .or_else(|| {
-            let nodes = observed
-                .nodes
-                .iter()
-                .map(|(name, report)| (name.as_str(), report));
-            crate::databases::unopened(start.request.target.as_deref()?, nodes)
-        })
+        .or_else(|| nodes.unreachable_database(&movement.source, &movement.target))
+        .or_else(|| nodes.missing_leader())
+}
+
+/// Returns whether this is a divide whose boundary exists, so that nothing is left to do. One observation can
+/// precede the merge that was queued before it, so the last one must have found the same.
+pub(super) fn is_divided(observed: &Observed) -> bool {
+    let object = &observed.repartition;
+    let Some(divide) = &object.spec.operation.divide else {
+        return false;
+    };
+    let has_boundary = |ranges: &[ReportedRange]| ranges.iter().any(|range| range.from == divide.at);
+    let mut maps = observed.nodes.iter().map(|(_, report)| &report.ranges);
+    let mut conditions = object.status.iter().flat_map(|status| &status.conditions);
+    observed.known == OperationLookup::Nothing
+        && has_boundary(&observed.ranges)
+        && maps.all(|map| map.is_empty() || has_boundary(map))
+        && conditions.any(|condition| condition.reason == repartition::SLOT_INVALID.reason)
 }
 
 /// The nodes would refuse the start, but only after waiting for the repair for some seconds.
@@ -80,18 +95,11 @@ fn old_nodes() -> Report {
     )
 }
 
-/// Reports a rolling update that is running or due, according to the cluster's status.
-fn rollout(cluster: &TimCluster, name: &str) -> Option<Report> {
-    let status = cluster.status.as_ref()?;
-    let unfinished = status.current_revision.is_some() && status.current_revision != status.update_revision;
-    let observed = if status.observed_generation < cluster.metadata.generation {
-        format!("the latest change to TimCluster {name} has not been processed yet")
-    } else if unfinished || status.updated_replicas < status.replicas {
-        format!("the nodes of TimCluster {name} are being updated")
-    } else {
-        return None;
-    };
-    Some(Report::new(&repartition::ROLLOUT_IN_PROGRESS, observed))
+/// Reports an edit that the cluster's status does not reflect yet. It may withdraw or hold this repartition.
+fn unprocessed_change(cluster: &TimCluster, name: &str) -> Option<Report> {
+    let is_behind = cluster.status.as_ref()?.observed_generation < cluster.metadata.generation;
+    let observed = format!("the latest change to TimCluster {name} has not been processed yet");
+    is_behind.then(|| Report::new(&repartition::ROLLOUT_IN_PROGRESS, observed))
 }
 
 /// Whether a rolling update must wait for a repartition: only while its cutover pauses writes.

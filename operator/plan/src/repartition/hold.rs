@@ -1,14 +1,20 @@
-//! When the operator holds a repartition: while the nodes run different versions, and while the conditions of
-//! its balanced plan are not met.
+//! When the operator holds a repartition: while the nodes run different versions, and the step of a balanced
+//! plan also outside its window, without approval, and while one of its own databases is unreachable.
 
+use jiff::Timestamp;
 use tim_catalogue::{Report, repartition::HELD};
-use tim_crds::repartition::RepartitionPhase;
+use tim_crds::{TimCluster, cluster::Balance, repartition::RepartitionPhase};
 
-use super::{Observed, Settings};
-use crate::{cluster::next_opening, layout::step_number};
+use super::{Observed, OperationReport, Settings};
+use crate::{
+    cluster::{next_closing, next_opening},
+    layout::step_number,
+};
 
 /// The feature level from which the nodes accept a hold.
 const HOLD_FEATURE_LEVEL: u32 = 6;
+/// The feature level from which they accept a [`TimedHold`].
+const TIMED_HOLD_FEATURE_LEVEL: u32 = 7;
 
 /// What a repartition leaves for later. Unlike a pause, a hold keeps copying recent changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -21,70 +27,96 @@ pub enum Hold {
     Copy,
 }
 
-/// Returns the hold that the step of a balanced plan needs now, with its reason. Such a step does not start.
-pub(super) fn of_plan(observed: &Observed) -> Option<(Hold, Report)> {
+/// A hold that the nodes begin by themselves, so that a window also ends while the operator is down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TimedHold {
+    pub hold: Hold,
+    pub from: Timestamp,
+}
+
+/// Returns the cluster if the repartition is a step of its balanced plan.
+fn balanced_cluster(observed: &Observed) -> Option<&TimCluster> {
     step_number(&observed.repartition)?;
     let cluster = observed.cluster.as_ref()?;
-    let partitioning = &cluster.spec.partitioning;
-    if !partitioning.mode.is_balanced() {
-        return None;
+    cluster.spec.partitioning.mode.is_balanced().then_some(cluster)
+}
+
+fn outside_windows(settings: &Balance) -> Hold {
+    if settings.pause_outside_windows {
+        Hold::Copy
+    } else {
+        Hold::Cutover
     }
-    if let Some(settings) = &partitioning.balance
+}
+
+/// Returns the hold that all steps of a balanced plan need now, with its reason. Such a step does not start.
+pub(super) fn of_plan(observed: &Observed) -> Option<(Hold, Report)> {
+    let cluster = balanced_cluster(observed)?;
+    if let Some(settings) = &cluster.spec.partitioning.balance
         && let Some(opening) = next_opening(&settings.maintenance_windows, observed.now)
     {
-        let hold = if settings.pause_outside_windows {
-            Hold::Copy
-        } else {
-            Hold::Cutover
-        };
         let reason = format!("waiting for the maintenance window at {opening}");
-        return Some((hold, Report::new(&HELD, reason)));
+        return Some((outside_windows(settings), Report::new(&HELD, reason)));
     }
     let reason = cluster.status.as_ref()?.balance.as_ref()?.hold.clone()?;
     Some((Hold::Cutover, Report::new(&HELD, reason)))
 }
 
-/// Returns the hold that a running repartition needs now, with its reason.
-fn wanted(observed: &Observed) -> Option<(Hold, Report)> {
-    if observed.repartition.metadata.deletion_timestamp.is_some() {
-        return None;
-    }
-    // An older coordinator would give up the copy when it finds a newer node's schema.
-    let mut pairs = observed.nodes.windows(2);
-    if pairs.any(|pair| pair[0].1.version != pair[1].1.version) {
-        return Some((
-            Hold::Copy,
-            Report::new(&HELD, "waiting until all nodes run the same version"),
-        ));
-    }
-    of_plan(observed)
+/// Returns the hold that the step of a balanced plan needs once the open window has ended.
+pub(super) fn at_window_end(observed: &Observed) -> Option<TimedHold> {
+    let settings = balanced_cluster(observed)?.spec.partitioning.balance.as_ref()?;
+    let from = next_closing(&settings.maintenance_windows, observed.now)?;
+    let hold = outside_windows(settings);
+    has_level(observed, TIMED_HOLD_FEATURE_LEVEL).then_some(TimedHold { hold, from })
 }
 
-/// Returns the reason of a hold that keeps a repartition from leaving this phase.
-pub(super) fn delay(observed: &Observed, phase: RepartitionPhase) -> Option<Report> {
+/// Returns the hold that a running repartition needs now, with its reason.
+fn wanted(observed: &Observed, report: &OperationReport) -> Option<(Hold, Report)> {
+    if is_deleted(observed) {
+        return None;
+    }
+    let nodes = observed.running_nodes();
+    if let Some(danger) = nodes.mixed_versions() {
+        return Some((Hold::Copy, Report::new(&HELD, danger.observed())));
+    }
+    if let Some(hold) = of_plan(observed) {
+        return Some(hold);
+    }
+    balanced_cluster(observed)?;
+    let danger = nodes.unreachable_database(&report.source, &report.target)?;
+    Some((Hold::Cutover, Report::new(&HELD, danger.observed())))
+}
+
+/// Returns the reason of a hold that keeps a repartition from leaving its phase.
+pub(super) fn delay(observed: &Observed, report: &OperationReport) -> Option<Report> {
     use RepartitionPhase::{CatchingUp, Cleaning, Copying, PreparingTargets, ReadyToCutOver, Verifying};
-    let (hold, reason) = wanted(observed)?;
-    let is_delayed = match phase {
+    let (hold, reason) = wanted(observed, report)?;
+    let is_delayed = match report.phase {
         ReadyToCutOver => true,
-        Verifying if !can_hold(observed) => true,
+        Verifying if !has_level(observed, HOLD_FEATURE_LEVEL) => true,
         PreparingTargets | Copying | CatchingUp | Verifying | Cleaning => hold == Hold::Copy,
         _ => false,
     };
     is_delayed.then_some(reason)
 }
 
-/// Adds the hold to the settings. Nodes that cannot hold a repartition pause it instead.
-pub(super) fn apply(observed: &Observed, phase: RepartitionPhase, settings: &mut Settings) {
-    if can_hold(observed) {
-        settings.hold = wanted(observed).map_or(Hold::None, |(hold, _)| hold);
+/// Adds the holds to the settings. Nodes that cannot hold a repartition pause it instead.
+pub(super) fn apply(observed: &Observed, report: &OperationReport, settings: &mut Settings) {
+    if has_level(observed, HOLD_FEATURE_LEVEL) {
+        settings.hold = wanted(observed, report).map_or(Hold::None, |(hold, _)| hold);
+        settings.timed_hold = at_window_end(observed).filter(|_| !is_deleted(observed));
     } else {
-        settings.paused |= delay(observed, phase).is_some();
+        settings.paused |= delay(observed, report).is_some();
     }
 }
 
-fn can_hold(observed: &Observed) -> bool {
+fn is_deleted(observed: &Observed) -> bool {
+    observed.repartition.metadata.deletion_timestamp.is_some()
+}
+
+fn has_level(observed: &Observed, level: u32) -> bool {
     observed
         .nodes
         .iter()
-        .any(|(_, report)| report.feature_level >= HOLD_FEATURE_LEVEL)
+        .any(|(_, report)| report.feature_level >= level)
 }

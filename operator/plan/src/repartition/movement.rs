@@ -136,6 +136,12 @@ pub fn describe(operation: &Operation, ranges: &[ReportedRange]) -> Result<Movem
     } = request;
     let mut ranges: Vec<&ReportedRange> = ranges.iter().collect();
     ranges.sort_by_key(|range| range.from);
+    // A divide only adds a boundary, so it applies to whichever range has that slot by now.
+    let around = ranges.iter().rfind(|known| known.from <= from);
+    let range = match around {
+        Some(around) if kind == Kind::Divide => around.from,
+        _ => range,
+    };
     let Some(index) = ranges.iter().position(|known| known.from == range) else {
         let starts: Vec<String> = ranges.iter().map(|range| range.from.to_string()).collect();
         let cause = match kind {

@@ -1,7 +1,10 @@
 //! Builds a TimRepartition's status.
 
 use jiff::{SignedDuration, Timestamp};
-use tim_catalogue::{Report, repartition::REWOUND};
+use tim_catalogue::{
+    Report,
+    repartition::{NOT_YIELDING, PAUSE_EXCEEDED, REWOUND, SLOWING_WRITERS},
+};
 use tim_crds::{
     TimRepartitionStatus, Time,
     repartition::{CutoverStatus, Progress, RangeProgress, RepartitionPhase as Phase},
@@ -21,6 +24,22 @@ const REASON_CHARACTERS_MAX: usize = 512;
 const REFRESH_GROWTH_SECONDS: i64 = 30;
 /// Longest interval between counter updates.
 const REFRESH_SECONDS_MAX: i64 = 10;
+/// The reason while the nodes' report is missing.
+const SILENT: &str = "no node is reachable";
+/// Precedes the cause in the reason of a repartition that cannot start.
+const WAITING: &str = "waiting: ";
+
+/// Returns why no rows move, if the reason in a status names a cause.
+pub(crate) fn delay(status: &TimRepartitionStatus) -> Option<&str> {
+    let reason = status.phase_reason.as_deref()?;
+    let reason = reason.strip_prefix(WAITING).unwrap_or(reason);
+    // Rows keep moving with these causes, and after a refused setting.
+    let remarks = [PAUSE_EXCEEDED.code, SLOWING_WRITERS.code, NOT_YIELDING.code];
+    let mut conditions = status.conditions.iter();
+    let is_remark = remarks.iter().any(|code| reason.starts_with(code))
+        || conditions.any(|condition| condition.type_ == "SettingsAccepted" && condition.message == reason);
+    (reason == SILENT || reason.starts_with("TIM-") && !is_remark).then_some(reason)
+}
 
 pub(super) fn build(
     observed: &Observed,
@@ -42,9 +61,14 @@ pub(super) fn build(
     match &observed.known {
         OperationLookup::Report(report) => follow(observed, report, unapplied.as_ref(), &mut status),
         OperationLookup::Silence if status.operation_id.is_some() => {
-            status.phase_reason = Some("no node is reachable".into())
+            status.phase_reason = Some(SILENT.into())
         }
         _ if is_withdrawn(spec) => end_unstarted(observed, &mut status),
+        _ if checks::is_divided(observed) => {
+            status.phase = Phase::Completed;
+            status.phase_reason = Some("a range already begins at that slot".into());
+            status.completion_time = Some(Time(whole_seconds(observed.now)));
+        }
         _ => {
             if status.start_time.is_none() {
                 status.phase = if spec.paused {
@@ -54,7 +78,7 @@ pub(super) fn build(
                 };
             }
             status.phase_reason = Some(match waiting {
-                Some(report) => format!("waiting: {}", report.condition_message()),
+                Some(report) => format!("{WAITING}{}", report.condition_message()),
                 None if spec.paused => phase_message(Phase::Paused).into(),
                 None => "starting".into(),
             });
@@ -172,7 +196,10 @@ fn follow(
 ) {
     status.operation_id = Some(operation_id(&observed.repartition));
     status.phase = shown_phase(report);
-    let held = hold::delay(observed, report.phase).filter(|_| !observed.repartition.spec.paused);
+    let leaderless = observed.running_nodes().missing_leader();
+    let held = hold::delay(observed, report)
+        .or(leaderless.filter(|_| !report.phase.is_final()))
+        .filter(|_| !observed.repartition.spec.paused);
     let reason = match (&report.cause, unapplied.or(held.as_ref())) {
         (Some((code, details)), _) => format!("{code} {details}"),
         (None, Some(delay)) => delay.condition_message(),

@@ -78,6 +78,7 @@ fn start() -> Action {
         manual_cutover: false,
         rollback_window_seconds: 0,
         concurrent_max: 1,
+        timed_hold: None,
     })
 }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod balanced;
+mod delays;
 mod histories;
 mod managed;
 
@@ -15,7 +16,7 @@ use tim_crds::{
 };
 use tim_plan::{
     Action, Observed,
-    observed::{RepartitionSummary, ReportedRange},
+    observed::{Dsn, RepartitionSummary, ReportedRange},
     plan,
 };
 
@@ -322,7 +323,7 @@ fn only_five_finished_steps_are_kept() {
 }
 
 #[test]
-fn no_step_is_created_while_paused_blocked_or_without_a_map() {
+fn no_step_is_created_while_paused_or_without_a_map_or_the_secret_of_its_target() {
     let obstacles: [fn(&mut Observed); 4] = [
         |observed| {
             let reports = observed.nodes.iter_mut().flat_map(|node| &mut node.report);
@@ -332,7 +333,7 @@ fn no_step_is_created_while_paused_blocked_or_without_a_map() {
             observed.cluster.metadata.annotations =
                 Some([("timcluster.io/pause".into(), "true".into())].into())
         },
-        |observed| drop(observed.config_secrets.insert("missing/key".into(), None)),
+        |observed| drop(observed.databases.insert("d1".into(), Dsn::SecretMissing)),
         |observed| observed.nodes.iter_mut().for_each(|node| node.report = None),
     ];
     for obstacle in obstacles {

@@ -80,6 +80,7 @@ fn set_repartition(world: &mut World, runs: bool) {
         targets: Vec::new(),
         pending: None,
         awaits: None,
+        delay: None,
     }));
 }
 

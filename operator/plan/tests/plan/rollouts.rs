@@ -1,5 +1,5 @@
-//! A repartition does not start during a rolling update, an update waits only for a cutover, and neither
-//! waits for the other forever.
+//! A repartition does not start while the nodes run different versions, an update waits only for a cutover,
+//! and neither waits for the other forever.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -74,7 +74,11 @@ impl World {
             others: Vec::new(),
             known: self.known.clone(),
             refusal: self.refusal.clone(),
-            nodes: Vec::new(),
+            nodes: cluster
+                .nodes
+                .iter()
+                .filter_map(|node| Some((node.name.clone(), node.report.clone()?)))
+                .collect(),
         });
         self.split.status = Some(plan.status);
         self.model.repartitions = RepartitionSummary::of(&self.split).into_iter().collect();
@@ -106,13 +110,15 @@ impl World {
 }
 
 #[test]
-fn split_starts_only_after_the_last_node_is_updated() {
+fn split_starts_only_once_the_nodes_run_one_version_again() {
     let mut world = World::new();
     world.change_image();
+    while !world.images().contains(&"tim:2") {
+        world.model.tick(usize::MAX);
+    }
     for _ in 0..200 {
         if world.plan_split() {
-            assert!(world.model.is_settled());
-            assert_eq!(world.images(), ["tim:2"; 3]);
+            assert!(world.images().iter().all(|image| *image == "tim:2"));
             return;
         }
         assert!(

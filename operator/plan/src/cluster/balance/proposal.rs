@@ -128,7 +128,9 @@ impl<'a> Inputs<'a> {
             .stored
             .filter(|plan| plan.weights_hash == hash(&self.weights));
         let Some(measured) = self.measured else {
-            return (stored.cloned(), None);
+            let has_step = self.observed.repartitions.iter().any(|other| other.is_step);
+            let unfinished = stored.filter(|plan| has_step || !self.remaining(plan).is_empty());
+            return (unfinished.cloned(), None);
         };
         if let Some(plan) = stored.filter(|plan| self.still_holds(plan, measured)) {
             return (Some(plan.clone()), None);

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{Report, repartition::LAYOUT_HALTED};
 use tim_crds::{TimRepartition, cluster::LayoutPlan, repartition::RepartitionPhase};
 
-use super::concurrency;
+use super::{Obstacles, concurrency, retries::passing_cause};
 use crate::{
     layout::step_number,
     observed::{Observed, ReportedRange},
@@ -52,7 +52,8 @@ impl Step<'_> {
 
     /// Returns whether it has ended in a way that needs an administrator's decision.
     fn is_unsuccessful(self) -> bool {
-        self.is_history() && self.phase() != RepartitionPhase::Completed && !was_interrupted(self.object)
+        let is_retried = was_interrupted(self.object) || passing_cause(self.object).is_some();
+        self.is_history() && self.phase() != RepartitionPhase::Completed && !is_retried
     }
 
     /// Returns whether it is one of these operations.
@@ -61,9 +62,11 @@ impl Step<'_> {
         movements.any(|movement| movement.operation() == self.object.spec.operation)
     }
 
-    /// Returns whether the map changed before it could start, so that it might wait forever.
-    fn is_stale(self, ranges: &[ReportedRange], next: &[Movement]) -> bool {
-        let fits = describe(&self.object.spec.operation, ranges).is_ok();
+    /// Returns whether the map changed or one of its databases failed before it could start. It might then
+    /// wait forever, and hold up the others.
+    fn is_stale(self, ranges: &[ReportedRange], next: &[Movement], obstacles: &Obstacles<'_>) -> bool {
+        let fits =
+            describe(&self.object.spec.operation, ranges).is_ok_and(|own| obstacles.of(&own).is_none());
         self.object.status.as_ref().is_some_and(is_blocked) && !(fits && self.is_among(next))
     }
 
@@ -95,6 +98,7 @@ impl<'a> Steps<'a> {
         stored: Option<&LayoutPlan>,
         ranges: &[ReportedRange],
         remaining: &[Movement],
+        obstacles: &Obstacles<'_>,
     ) -> Self {
         let objects = observed.layout_steps.iter();
         let mut all: Vec<Step<'_>> = objects
@@ -118,7 +122,7 @@ impl<'a> Steps<'a> {
         };
         let belongs = |step: Step<'_>| match stored {
             _ if is_inherited(step) => true,
-            _ if step.is_stale(ranges, next) => false,
+            _ if step.is_stale(ranges, next, obstacles) => false,
             Some(stored) => step.number >= stored.first_step || stored.kept_steps.contains(&step.number),
             None => step.is_needed(ranges, remaining),
         };
@@ -172,7 +176,15 @@ impl<'a> Steps<'a> {
         } else {
             "spec.partitioning.layout"
         };
-        let detail = format!("{name} is {phase}; delete it to retry, or change {input}");
+        let mut detail = format!("{name} is {phase}; delete it to retry, or change {input}");
+        let reason = step
+            .object
+            .status
+            .as_ref()
+            .and_then(|status| status.phase_reason.as_ref());
+        if let Some(reason) = reason.filter(|_| step.phase() == RepartitionPhase::Failed) {
+            detail += &format!("; first fix the cause: {reason}");
+        }
         Some(Report::new(&LAYOUT_HALTED, detail))
     }
 

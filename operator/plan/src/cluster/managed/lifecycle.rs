@@ -122,7 +122,7 @@ fn needs_another(facts: &Facts<'_>, ledger: &Ledger, wanted: u32) -> bool {
         spare: true,
         ..Database::default()
     });
-    let balance = layout::plan(&trial, facts.intent, true).balance;
+    let balance = layout::plan(&trial, facts.intent).balance;
     let plan = balance.and_then(|balance| balance.plan);
     plan.is_some_and(|plan| plan.layout.iter().any(|range| range.database == TRIAL_SPARE))
 }

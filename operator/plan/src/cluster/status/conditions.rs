@@ -18,6 +18,9 @@ use crate::{
     observed::{Node, NodePhase, RepartitionSummary, ReportedRange},
 };
 
+/// The reason while the pods are not added, because the data is still in SQLite.
+const MOVING_DATA: &str = "MovingData";
+
 pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
     let mut judgements = vec![
         ready(picture),
@@ -35,6 +38,7 @@ pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condit
         stalled(picture),
     ];
     judgements.extend(picture.work.rollout.conditions());
+    judgements.extend(super::unused::condition(picture.observed));
     judgements.extend(picture.work.backup.health.clone());
     judgements.extend(crate::cluster::backup::restore_condition(picture.observed));
     judgements.extend(super::data_centers::in_sync(picture.observed));
@@ -54,6 +58,9 @@ fn ready(picture: &StatusInputs<'_>) -> ConditionUpdate {
     }
     if let Some(problem) = first_problem(picture) {
         return ConditionUpdate::because("Ready", "False", &problem.report);
+    }
+    if let Some(reason) = &picture.deferred_pods {
+        return ConditionUpdate::no("Ready", MOVING_DATA, reason);
     }
     match (picture.settled, picture.intent.replicas) {
         (true, 0) => ConditionUpdate::yes("Ready", "Stopped", "replicas is 0; data is kept"),
@@ -115,6 +122,11 @@ fn progressing(type_: &'static str, picture: &StatusInputs<'_>) -> ConditionUpda
         .filter(|_| picture.work.focus.is_none())
     {
         return ConditionUpdate::yes(type_, hold.reason, &hold.message);
+    }
+    if let Some(reason) = &picture.deferred_pods
+        && !matches!(picture.work.layout.state, State::Halted(_))
+    {
+        return ConditionUpdate::yes(type_, MOVING_DATA, reason);
     }
     let electing = picture.healthy > 0 && picture.problems.is_empty() && !facts::has_leader(picture.observed);
     let starting = picture
@@ -191,7 +203,7 @@ fn reconciled(picture: &StatusInputs<'_>) -> ConditionUpdate {
             "reconciliation is paused by the annotation timcluster.io/pause",
         );
     }
-    if picture.settled && picture.actions.is_empty() {
+    if picture.settled && picture.actions.is_empty() && picture.deferred_pods.is_none() {
         ConditionUpdate::yes("Reconciled", "UpToDate", "objects and nodes match the spec")
     } else {
         ConditionUpdate::no(
@@ -267,7 +279,7 @@ fn layout_differs(picture: &StatusInputs<'_>) -> ConditionUpdate {
             _ => ConditionUpdate::no(type_, &reason, &balance.message),
         };
     }
-    if wanted.is_empty() {
+    if wanted.is_empty() && matches!(state, State::Manual) {
         return ConditionUpdate::no(type_, "NoLayout", "the spec has no layout");
     }
     let same = wanted.len() == report.ranges.len()
@@ -279,7 +291,9 @@ fn layout_differs(picture: &StatusInputs<'_>) -> ConditionUpdate {
         return ConditionUpdate::no(type_, "Same", "the partition map matches the layout");
     }
     match state {
-        State::Converging(message) => return ConditionUpdate::yes(type_, "Converging", message),
+        State::Converging(message) | State::Delayed(message) => {
+            return ConditionUpdate::yes(type_, "Converging", message);
+        }
         State::Halted(report) => return ConditionUpdate::because(type_, "True", report),
         State::Manual | State::MapUnknown | State::Reached => {}
     }
@@ -301,27 +315,15 @@ fn layout_differs(picture: &StatusInputs<'_>) -> ConditionUpdate {
 }
 
 fn repartitioning(picture: &StatusInputs<'_>) -> ConditionUpdate {
-    let active = picture
-        .observed
-        .repartitions
-        .iter()
-        .find(|repartition| repartition.started);
-    match active {
-        Some(RepartitionSummary {
-            name,
-            awaits: Some(awaits),
-            ..
-        }) => ConditionUpdate::yes(
-            "Repartitioning",
-            "OnHold",
-            format!("waiting for {name}{}", awaits.explanation()),
-        ),
-        Some(repartition) => ConditionUpdate::yes(
-            "Repartitioning",
-            "Moving",
-            format!("{} is moving data", repartition.name),
-        ),
-        None => ConditionUpdate::no("Repartitioning", "None", "no data is being moved"),
+    let type_ = "Repartitioning";
+    let all = picture.observed.repartitions.iter();
+    let mut started = all.filter(|repartition| repartition.started);
+    if let Some(moving) = started.clone().find(|other| other.describe_delay().is_none()) {
+        return ConditionUpdate::yes(type_, "Moving", format!("{} is moving data", moving.name));
+    }
+    match started.find_map(RepartitionSummary::describe_delay) {
+        Some(delay) => ConditionUpdate::yes(type_, "OnHold", delay),
+        None => ConditionUpdate::no(type_, "None", "no data is being moved"),
     }
 }
 
@@ -343,7 +345,10 @@ fn stalled(picture: &StatusInputs<'_>) -> ConditionUpdate {
         (Some(Problem { report, .. }), _) | (None, State::Halted(report)) => {
             ConditionUpdate::because("Stalled", "True", report)
         }
-        (None, _) => ConditionUpdate::no("Stalled", "NotStalled", "no action is required"),
+        (None, _) => match &picture.work.layout.failing {
+            Some(report) => ConditionUpdate::because("Stalled", "True", report),
+            None => ConditionUpdate::no("Stalled", "NotStalled", "no action is required"),
+        },
     }
 }
 

@@ -79,6 +79,11 @@ fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
     {
         return Some((ClusterPhase::Updating, report.condition_message()));
     }
+    if let Some(reason) = &picture.deferred_pods
+        && picture.problems.is_empty()
+    {
+        return Some((ClusterPhase::ScalingOut, reason.clone()));
+    }
     let hold = picture.work.rollout.hold.as_ref().map(|hold| &hold.message);
     let planned = picture.work.waits.first().map(|wait| &wait.reason).or(hold);
     if let Some(reason) = planned.filter(|_| picture.problems.is_empty()) {

@@ -13,6 +13,7 @@ fn balance(observed: &mut Observed, feature_level: u32, settings: serde_json::Va
         feature_level,
         feature_level_max: feature_level,
         open_databases: vec!["d0".into(), "d2".into()],
+        knows_leader: true,
         ..NodeReport::default()
     };
     observed.nodes = vec![("chat-0".into(), report)];
@@ -26,14 +27,14 @@ fn step_starts_and_cuts_over_only_while_the_conditions_of_its_plan_hold() {
         let status = json!({"balance": {"state": "Waiting", "message": "", "hold": hold}});
         observed.cluster.as_mut().expect("a cluster").status = serde_json::from_value(status).ok();
     };
-    set_hold(&mut observed, Some("waiting until all nodes are serving"));
+    set_hold(&mut observed, Some("waiting for a fresh sample"));
     assert_eq!(step(&mut observed).actions, [Action::AddFinalizer]);
-    assert!(phase_reason(&mut observed).contains("TIM-R133 waiting until all nodes"));
+    assert!(phase_reason(&mut observed).contains("TIM-R133 waiting for a fresh"));
     set_hold(&mut observed, None);
     assert_eq!(step(&mut observed).actions, [start()]);
 
     observed.known = report(RepartitionPhase::ReadyToCutOver, 200);
-    set_hold(&mut observed, Some("waiting until all nodes are serving"));
+    set_hold(&mut observed, Some("waiting for a fresh sample"));
     let held = Settings {
         hold: Hold::Cutover,
         ..Settings::default()
@@ -86,4 +87,40 @@ fn closed_window_or_mixed_versions_hold_a_step_and_older_nodes_pause_it() {
         ..Settings::default()
     };
     assert_eq!(step(&mut observed).actions, [update(held)]);
+}
+
+#[test]
+fn nodes_get_the_end_of_the_window_with_the_step_and_after_every_edit() {
+    let timed = |hold, minutes| {
+        let from = now() + SignedDuration::from_mins(minutes);
+        Some(TimedHold { hold, from })
+    };
+    let windows = |minutes: u32| json!([{"start": "12:00", "durationMinutes": minutes}]);
+    for (level, expected) in [(6, None), (7, timed(Hold::Cutover, 60))] {
+        let mut observed = observed();
+        balance(&mut observed, level, json!({"maintenanceWindows": windows(60)}));
+        let Some(Action::Start(start)) = step(&mut observed).actions.pop() else {
+            panic!("not started at level {level}");
+        };
+        assert_eq!(start.timed_hold, expected);
+        let reply = api::Repartition {
+            timed_hold: crate::control_api::start_request(&start).timed_hold,
+            ..api::Repartition::default()
+        };
+        observed.known = OperationLookup::Report(Box::new(crate::control_api::operation_report(reply)));
+        assert_eq!(step(&mut observed).actions, []);
+    }
+
+    let mut observed = started(json!({}), RepartitionPhase::Cleaning);
+    let settings = json!({"maintenanceWindows": windows(90), "pauseOutsideWindows": true});
+    balance(&mut observed, 7, settings);
+    let wanted = Settings {
+        timed_hold: timed(Hold::Copy, 90),
+        ..Settings::default()
+    };
+    assert_eq!(step(&mut observed).actions, [update(wanted)]);
+    // Nothing would end the hold once the object is gone.
+    reported(&mut observed).settings = wanted;
+    observed.repartition.metadata.deletion_timestamp = Some(Time(now() - SignedDuration::from_hours(1)));
+    assert_eq!(step(&mut observed).actions, [update(Settings::default())]);
 }

@@ -15,6 +15,7 @@ fn queue_runs_started_repartition_then_oldest() {
         targets: Vec::new(),
         pending: None,
         awaits: None,
+        delay: None,
     };
     for (other, waits) in [
         (other("older", -5, false), true),
@@ -85,6 +86,7 @@ fn repartition_starts_beside_others_up_to_the_limit_unless_they_share_a_database
         targets: databases.map(str::to_owned).to_vec(),
         pending: None,
         awaits,
+        delay: None,
     };
     let queued = |operation| RepartitionSummary {
         created: now() - SignedDuration::from_secs(1),
@@ -118,6 +120,7 @@ fn repartition_starts_beside_others_up_to_the_limit_unless_they_share_a_database
             feature_level: level,
             feature_level_max: level,
             open_databases: vec!["d2".into()],
+            knows_leader: true,
             ..NodeReport::default()
         };
         observed.nodes = vec![("chat-0".into(), report)];
@@ -127,6 +130,38 @@ fn repartition_starts_beside_others_up_to_the_limit_unless_they_share_a_database
             _ => None,
         };
         assert_eq!(limit, starts.then_some(2), "{level} {:?}", observed.others);
+    }
+}
+
+#[test]
+fn queued_divides_all_end_in_any_order_although_each_names_the_range_from_before() {
+    use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+    for seed in 0..8 {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut map = observed().ranges;
+        // Some slots occur twice.
+        for at in (0..12).map(|_| random.random_range(1..16) * 1_024) {
+            let mut divide = observed();
+            edit(&mut divide, json!({"operation": Operation::divide(0, at)}));
+            divide.ranges.clone_from(&map);
+            if let Some(Action::Start(start)) = step(&mut divide).actions.pop() {
+                // The nodes insist on the range's present first slot.
+                let around = map.iter().rposition(|range| range.from < at).expect("a range");
+                assert_eq!(start.request.range, map[around].from);
+                let upper = ReportedRange {
+                    from: at,
+                    ..map[around].clone()
+                };
+                map.insert(around + 1, upper);
+                divide.known = report(RepartitionPhase::Completed, 0);
+            }
+            let ended = step(&mut divide);
+            assert_eq!(
+                (ended.status.phase, ended.problem),
+                (RepartitionPhase::Completed, None)
+            );
+            assert_eq!(map.iter().filter(|range| range.from == at).count(), 1);
+        }
     }
 }
 

@@ -125,7 +125,7 @@ fn approval_covers_exactly_one_plan() {
 }
 
 #[test]
-fn step_needs_measurements_health_and_its_window() {
+fn plan_needs_measurements_its_target_and_its_window() {
     let mut world = World::balanced(
         3,
         json!({"maintenanceWindows": [{"start": "00:00", "durationMinutes": 5}]}),
@@ -143,11 +143,9 @@ fn step_needs_measurements_health_and_its_window() {
     world.leader().balance = Some(BalanceReply::default());
     world.rests(State::Waiting, "sampling");
     world.leader().balance = reply;
-    world.observed.nodes[1].ready = false;
-    world.rests(State::Waiting, "all nodes");
-    world.observed.nodes[1].ready = true;
     world.leader().open_databases.pop();
-    world.rests(State::Waiting, "open database d1");
+    let status = world.rests(State::Waiting, "open database d1");
+    assert!(status.hold.is_none() && !status.plan.unwrap().started);
     world.leader().open_databases.push("d1".into());
     world.usage().sample_key = Some("before the edit".into());
     let status = world.rests(State::Waiting, "fresh sample");
@@ -244,11 +242,11 @@ fn plan_that_needs_a_further_one_keeps_its_id_through_new_samples() {
 fn progress_counts_the_copy_and_the_verification() {
     let mut world = World::balanced(3, Value::Null);
     assert_eq!(world.settle(), FIRST);
-    let percent = |world: &mut World| {
-        let plan = world.rests(State::Moving, "").plan.unwrap();
+    let percent = |world: &mut World, state| {
+        let plan = world.rests(state, "").plan.unwrap();
         (plan.percent, plan.moves[0].percent)
     };
-    assert_eq!(percent(&mut world), (Some(0), None));
+    assert_eq!(percent(&mut world, State::Moving), (Some(0), None));
     world.report(Phase::Verifying);
     world.latest().status.as_mut().unwrap().ranges = vec![RangeProgress {
         from: QUARTER,
@@ -258,10 +256,10 @@ fn progress_counts_the_copy_and_the_verification() {
         rows_verified: 50,
         ..RangeProgress::default()
     }];
-    assert_eq!(percent(&mut world), (Some(75), Some(75)));
+    assert_eq!(percent(&mut world, State::Moving), (Some(75), Some(75)));
     world.report(Phase::Switched);
     world.publish(AFTER_SPLIT);
-    assert_eq!(percent(&mut world), (Some(100), Some(100)));
+    assert_eq!(percent(&mut world, State::Waiting), (Some(100), Some(100)));
 }
 
 #[test]
@@ -307,7 +305,7 @@ fn rollback_window_holds_the_next_step_for_five_minutes() {
     let mut world = switched(3);
     world.publish(AFTER_SPLIT);
     world.database(1).weight = Some(7);
-    world.rests(State::Moving, "rollback window");
+    world.rests(State::Waiting, "rollback window");
     world.observed.now += SignedDuration::from_mins(5);
     assert_eq!(world.settle(), ["finish chat-layout-1"]);
 }
@@ -400,7 +398,7 @@ fn last_step_keeps_its_window_and_its_rollback_halts_the_plan() {
     // A merge joins its ranges only after the window.
     world.publish(&[(0, "d0"), (HALF, "d0")]);
     world.observed.now += SignedDuration::from_mins(10);
-    world.rests(State::Moving, "");
+    world.rests(State::Waiting, "rollback window");
     world.report(Phase::RolledBack);
     world.publish(START);
     world.rests(State::Halted, "TIM-R124");
