@@ -2,6 +2,7 @@
 //! cluster.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+pub(crate) mod advice;
 mod restores;
 mod verifications;
 mod world;

@@ -1,6 +1,7 @@
 //! The planner against a model of Kubernetes.
 
 mod adoption;
+mod advice;
 mod argo_cd;
 mod backups;
 mod data_centers;
