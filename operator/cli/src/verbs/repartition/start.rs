@@ -253,7 +253,7 @@ pub(super) fn details(
             ),
         };
         rows.push(("Rollback", rollback));
-        let risks = risks(observed, &request.movement, options);
+        let risks = risks(observed, request, options);
         rows.extend(risks.into_iter().map(|risk| ("Warning", risk)));
     }
     if has_unknown_standbys(observed, request, estimate) {
@@ -283,8 +283,8 @@ pub(super) fn details(
 }
 
 /// Returns the warnings about the two databases.
-fn risks(observed: &Observation, movement: &Movement, options: &StartOptions) -> Vec<String> {
-    let Movement { source, target, .. } = movement;
+fn risks(observed: &Observation, request: &Request, options: &StartOptions) -> Vec<String> {
+    let Movement { source, target, .. } = &request.movement;
     let causes = || {
         let replies = observed.nodes.iter().filter_map(|node| node.reply.as_ref());
         let causes = replies.flat_map(|reply| &reply.causes);
@@ -295,10 +295,10 @@ fn risks(observed: &Observation, movement: &Movement, options: &StartOptions) ->
         let reverse = move_warnings::unflushed(causes(), target, source);
         risks.extend(reverse.map(|risk| format!("in a rollback: {risk}")));
     }
-    if observed
-        .told_of(target)
-        .any(|database| database.shares_disk_with.contains(source))
-    {
+    // No node has seen a new database yet. It will be a file beside the cluster's other SQLite files.
+    let is_new_neighbour = request.new_database && observed.kind_of(source) == "SQLite";
+    let mut told = observed.told_of(target);
+    if is_new_neighbour || told.any(|database| database.shares_disk_with.contains(source)) {
         risks.push(move_warnings::shared_disk(source, target));
     }
     risks

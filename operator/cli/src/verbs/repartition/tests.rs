@@ -343,12 +343,15 @@ fn plan_warns_if_the_database_that_keeps_the_slots_never_flushes() {
 
 #[test]
 fn plan_warns_of_a_move_within_one_disk() {
-    let warns = |neighbour: &str| {
+    // The source's engine, and the target's neighbour unless the command creates the target.
+    let warns = |kind: &str, neighbour: Option<&str>| {
         let mut observed = healthy();
+        let mut request = Request::move_to(&observed, 0, Destination::New("d1".into())).unwrap();
+        request.new_database = neighbour.is_none();
         for database in &mut observed.nodes[0].reply.as_mut().unwrap().databases {
-            database.shares_disk_with = vec![neighbour.to_owned()];
+            database.kind = kind.to_owned();
+            database.shares_disk_with = neighbour.map(str::to_owned).into_iter().collect();
         }
-        let request = Request::move_to(&observed, 0, Destination::New("d1".into())).unwrap();
         let lines = start::details(
             &observed,
             &request,
@@ -357,7 +360,8 @@ fn plan_warns_of_a_move_within_one_disk() {
         );
         lines.concat().contains("d1 shares its disk with d0")
     };
-    assert!(warns("d0") && !warns("d2"));
+    assert!(warns("postgresql", Some("d0")) && !warns("sqlite", Some("d2")));
+    assert!(warns("sqlite", None) && !warns("postgresql", None));
 }
 
 #[test]
