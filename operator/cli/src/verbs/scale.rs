@@ -33,10 +33,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &ScaleArgument
     let cluster = find_cluster(target, Some(&arguments.cluster)).await?;
     terminal.message(target.describe(&cluster));
     let observed = target.observe(&cluster).await?;
-    if observed
-        .databases
-        .iter()
-        .any(|database| database.name == tim_plan::names::ONLY_DATABASE)
+    if observed.database_names() == [tim_plan::names::ONLY_DATABASE]
         && observed.managed_databases.is_empty()
         && replicas > 1
     {
