@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use tim_catalogue::{
     kubernetes::CANARY_FAILED,
     kubernetes_rollout::{CANARY_UNTESTED, REVOCATION_PENDING},
+    repartition::DATABASE_UNUSED,
 };
 
 /// How much to show.
@@ -307,20 +308,29 @@ fn footer(status: &StatusDocument, now: Timestamp) -> Vec<String> {
     lines
 }
 
-/// Shows a balanced layout that is not at rest.
+/// Shows a layout that is not at rest, and a database that nothing will fill.
 fn layout(status: &StatusDocument) -> Vec<String> {
-    let reasons = ["Uneven", "AwaitingApproval", "Waiting", "Moving", "Halted"];
-    let mut conditions = status
+    let reasons = [
+        "Uneven",
+        "AwaitingApproval",
+        "Waiting",
+        "Moving",
+        "Halted",
+        "Converging",
+        DATABASE_UNUSED.reason,
+    ];
+    status
         .conditions
         .iter()
-        .filter(|condition| condition.kind == "LayoutDiffers");
-    let found = conditions.find(|condition| reasons.contains(&condition.reason.as_str()));
-    found.map_or_else(Vec::new, |condition| {
-        wrap(
-            &format!("Layout: {}. See tim layout.", condition.message),
-            WIDTH_MAX,
-        )
-    })
+        .filter(|condition| ["LayoutDiffers", "DatabasesUsed"].contains(&condition.kind.as_str()))
+        .filter(|condition| reasons.contains(&condition.reason.as_str()))
+        .flat_map(|condition| {
+            wrap(
+                &format!("Layout: {}. See tim layout.", condition.message),
+                WIDTH_MAX,
+            )
+        })
+        .collect()
 }
 
 /// Shows a failed or untested canary and a pending revocation, which the nodes do not know of.

@@ -7,7 +7,7 @@ use super::document::Verdict;
 use super::observation::{Controller, NodeObservation, Observation};
 use super::room;
 use std::time::Duration;
-use tim_catalogue::{Cause, command_line, kubernetes_rollout, node, storage};
+use tim_catalogue::{Cause, command_line, kubernetes_rollout, node, repartition, storage};
 use tim_plan::observed::ReportedRange;
 use tim_plan::rewind;
 use tim_proto::control::v1::{ControlGroup, Database, NodeState, PartitionMap, StatusReply};
@@ -399,7 +399,11 @@ fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
     observed.conditions.iter().find_map(|condition| {
         let (code, sentence) = condition.message.split_once(' ')?;
         // These stop no node.
-        let harmless = [kubernetes_rollout::CANARY_UNTESTED.code, storage::REWOUND.code];
+        let harmless = [
+            kubernetes_rollout::CANARY_UNTESTED.code,
+            storage::REWOUND.code,
+            repartition::DATABASE_UNUSED.code,
+        ];
         let cause = tim_catalogue::find(code).filter(|cause| !harmless.contains(&cause.code))?;
         Some((cause.code.to_owned(), sentence.to_owned()))
     })

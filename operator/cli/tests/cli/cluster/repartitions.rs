@@ -427,3 +427,67 @@ fn spare_is_filled_after_its_threshold_an_approval_and_a_window() {
     assert!((85.0..95.0).contains(&share), "{balance}");
     chat.assert_history_is_complete();
 }
+
+#[test]
+#[ignore = "starts processes"]
+fn unused_database_is_shown_and_queued_divides_all_end() {
+    let place = place();
+    place.edit("    - {from: 524288, database: d1}\n", "");
+    let _chat = start(&place, 1);
+    place.await_status("an unused database", |status| {
+        status["conditions"].to_string().contains("TIM-R137")
+    });
+    expect(&place, "status chat", 0, &["HEALTHY", "no slots are in d1"]);
+
+    // The split keeps the queue from moving, so that every divide names the range at slot 0.
+    streams(&place, "split chat --at 524288 --to d1 --cutover manual --yes", 0);
+    for at in [2_000, 1_000, 3_000, 2_000] {
+        streams(&place, &format!("divide chat --at {at} --yes"), 0);
+    }
+    streams(&place, "repartition approve chat chat-split-1", 0);
+    await_map(&place, "0:d0 1000:d0 2000:d0 3000:d0 524288:d1");
+    place.await_status("an empty queue", |status| {
+        status["repartitions"].as_array().is_none_or(Vec::is_empty)
+            && !status["conditions"].to_string().contains("TIM-R137")
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn unreachable_database_delays_only_the_move_into_it() {
+    let place = place();
+    place.edit("    - {from: 524288, database: d1}\n", "");
+    let chat = start(&place, 1);
+    let working = place.file().with_file_name("d2.db");
+    let below_a_file = place.file().join("d2.db");
+    let secret = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: third}\nstringData:\n  dsn: sqlite:";
+    let manifest = std::fs::read_to_string(place.file())
+        .unwrap()
+        .replace("layout:\n    - {from: 0, database: d0}", "mode: Balanced")
+        .replace(
+            "  - name: d1\n",
+            "  - {name: d2, dsnSecretRef: {name: third}}\n  - name: d1\n",
+        );
+    std::fs::write(
+        place.file(),
+        format!("{manifest}{secret}{}\n", below_a_file.display()),
+    )
+    .unwrap();
+    await_that("one of two moves is done", || {
+        let (stdout, _) = streams(&place, "layout chat --output json", 0);
+        let layout: Value = serde_json::from_str(&stdout).unwrap();
+        layout["map"].to_string().contains("d1")
+    });
+    await_balance(&place, "Waiting", "open database d2");
+
+    place.edit(
+        &below_a_file.display().to_string(),
+        &working.display().to_string(),
+    );
+    let balance = await_balance(&place, "Balanced", "");
+    assert!(
+        balance["databases"][2]["percent"].as_f64().unwrap() > 30.0,
+        "{balance}"
+    );
+    chat.assert_history_is_complete();
+}
