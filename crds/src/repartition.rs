@@ -172,7 +172,8 @@ impl Operation {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.at > self.from").message("TIM-C102 divide.at must be greater than divide.from and inside the range"))]
 pub struct Divide {
-    /// First slot of the range, as listed in the TimCluster's `status.partitions`.
+    /// First slot of the range, as listed in the TimCluster's `status.partitions`. If earlier repartitions
+    /// change that range, the one that then has `at` is divided.
     #[schemars(range(min = 0, max = 1048575))]
     pub from: u32,
     /// First slot of the new upper range.

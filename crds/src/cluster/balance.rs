@@ -80,9 +80,9 @@ pub enum BalanceState {
     Uneven,
     /// The plan needs approval.
     AwaitingApproval,
-    /// The next step waits for a maintenance window, a healthy cluster or another repartition.
+    /// The window is closed, or no rows move. The message names the cause.
     Waiting,
-    /// The plan is running.
+    /// At least one step is moving rows.
     Moving,
     /// The plan cannot continue, or no plan can relieve a full database, until an administrator acts.
     Halted,
