@@ -14,6 +14,7 @@ import type { Page } from "@playwright/test";
 import { addressOf, LOGIN, pick, press, receives, register, say, sendFiles } from "../chat/steps.ts";
 import { expect, test } from "../support/fixtures.ts";
 import { WS_PACKAGE, webSocketUrl } from "./steps.ts";
+import { followTutorial } from "./tutorial.ts";
 
 const inCheckout = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 const TSC = inCheckout("node/clients/node_modules/.bin/tsc");
@@ -244,4 +245,33 @@ test("the React example chats offline and in two tabs, encrypts, and logs out", 
   await switchTabsAndLogOut(alice);
   expect(errors).toEqual([]);
   await Promise.all([alice, bob].map((page) => page.context().close()));
+});
+
+test("the tutorial Add chat to your app leads from a manifest to a reply", async ({ cluster, page }) => {
+  const { address, output, stop } = await followTutorial(app, cluster.cli);
+  try {
+    expect(output()).toContain('"name":"alice","result":"created"');
+    await page.goto(`${address}/?user=alice`);
+    await expect(page.locator("p")).toHaveText(["Support: Your order has shipped."]);
+
+    // An input method replaces its unfinished text at each key.
+    const field = page.getByLabel("Message");
+    await field.focus();
+    const keyboard = await page.context().newCDPSession(page);
+    for (const text of ["n", "ni", "nihao"]) {
+      await keyboard.send("Input.imeSetComposition", { text, selectionStart: text.length, selectionEnd: text.length });
+    }
+    await keyboard.send("Input.insertText", { text: "你好" });
+    await expect(field).toHaveValue("你好");
+    await field.press("Enter");
+    const reply = "Support: Thanks, alice. We are looking at order-1001.";
+    await expect(page.locator("p")).toHaveText(["Support: Your order has shipped.", "Alice: 你好", reply]);
+
+    await page.goto(`${address}/?user=support&order=order-1002`);
+    await expect(page.getByRole("alert")).toHaveText("support is not a member of order-1002");
+    await page.goto(`${address}/?user=mallory`);
+    await expect(page.getByRole("alert")).toContainText("TIM-P161");
+  } finally {
+    await stop();
+  }
 });

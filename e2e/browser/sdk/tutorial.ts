@@ -1,0 +1,71 @@
+// Runs the code blocks of docs/how-to/add-chat.md as a reader does, but on free ports.
+
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cp, mkdir, readFile, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { expect } from "@playwright/test";
+import { freePort } from "../support/port.ts";
+
+const inCheckout = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
+const run = promisify(execFile);
+/** The files from which the page quotes, by the language of the block. */
+const EXAMPLES = { python: "examples/backend/backend.py", tsx: "examples/react/order.tsx" };
+
+async function freePorts(count: number): Promise<number[]> {
+  const ports = new Set<number>();
+  while (ports.size < count) ports.add(await freePort());
+  return [...ports];
+}
+
+/** Returns once the backend is serving. The SDK is installed in `app`, which replaces the block that installs it. */
+export async function followTutorial(app: string, cli: string) {
+  const page = await readFile(inCheckout("docs/how-to/add-chat.md"), "utf8");
+  const blocks = (language: string) =>
+    [...page.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, "gms"))].map(([, code]) => code);
+  const [client, admin, backend] = await freePorts(3);
+  const ports: Record<string, number> = { 5080: client, 5082: admin, 8000: backend };
+  const withPorts = (text: string) => text.replace(/\b(5080|5082|8000)\b/g, (port) => String(ports[port]));
+
+  const cwd = join(app, "tutorial");
+  await mkdir(join(cwd, "examples/backend"), { recursive: true });
+  await cp(inCheckout("examples/react"), join(cwd, "examples/react"), { recursive: true, verbatimSymlinks: true });
+  await rm(join(cwd, "examples/react/node_modules/@timcluster"), { recursive: true, force: true });
+  for (const [language, file] of Object.entries(EXAMPLES)) {
+    const source = await readFile(inCheckout(file), "utf8");
+    for (const block of blocks(language)) expect(source).toContain(block);
+    await writeFile(join(cwd, file), withPorts(source));
+  }
+  await run("npm", ["run", "build", "--prefix", "examples/react"], { cwd });
+
+  const listeners = "  listeners: [{name: client, port: 5080}, {name: admin, port: 5082}]\n";
+  const script = blocks("sh")
+    .filter((block) => !block.startsWith("npm pack"))
+    .join("")
+    .replace("spec:\n", `spec:\n${listeners}`)
+    .replace("cargo tim", '"$0"')
+    .replaceAll("curl ", "curl --silent --show-error --fail-with-body ");
+  const env = { ...process.env, TMPDIR: cwd };
+  // In a process group of its own, which includes the backend.
+  const shell = spawn("bash", ["-ec", withPorts(script), cli], { cwd, env, detached: true });
+  const exit = once(shell, "exit");
+  let output = "";
+  for (const stream of [shell.stdout, shell.stderr]) stream.setEncoding("utf8").on("data", (text) => (output += text));
+  const stop = async () => {
+    if (shell.pid && shell.exitCode === null) process.kill(-shell.pid);
+    await exit;
+    await run(cli, ["down"], { cwd }).catch(console.error);
+  };
+
+  const address = `http://127.0.0.1:${backend}`;
+  try {
+    await expect.poll(async () => shell.exitCode !== null || (await fetch(address).catch(() => false))).toBeTruthy();
+    expect(shell.exitCode, output).toBeNull();
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return { address, output: () => output, stop };
+}
