@@ -93,7 +93,8 @@ impl<'a> Page<'a> {
 
         let mut rows = String::new();
         for parameter in items(&definition["parameters"]) {
-            let (name, place) = (prose(&parameter["name"]), prose(&parameter["in"]));
+            let name = prose(&parameter["name"]);
+            let place = prose(&parameter["in"]);
             let required = required(parameter["required"] == true && place != "path");
             let kind = self.type_name(&parameter["schema"]);
             let description = cell(&prose(&parameter["description"]));
