@@ -7,15 +7,18 @@ use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::repartition::{await_control_group, split_request, start, until};
 use crate::support::small_disk::SmallDisk;
 use crate::support::{TestCluster, eventually, operator, replace_file};
+use std::path::PathBuf;
 use tim_proto::control::v1::Repartition;
 
-/// The smallest reserve, and less than the copy needs.
-const BESIDE_RESERVE_MEBIBYTES: u64 = 64 + 3;
+/// The smallest reserve, whose file on MariaDB has 4 MiB more, and less than the copy needs.
+const BESIDE_RESERVE_MEBIBYTES: u64 = 64 + 4 + 12;
 /// More than an empty target has, and less than the copy.
 const EMPTY_BYTES_MAX: u64 = 2 << 20;
+/// MariaDB stores a larger message outside its page, and can abort if that fills the disk.
+const IN_PAGE_BYTES: usize = 7_000;
 
 /// Moves 20 MB of messages from the first DSN to the second, which do not fit on their disk.
-async fn check(disk: &SmallDisk, dsns: [String; 2], target_bytes: impl Fn() -> u64) {
+async fn check(disk: &SmallDisk, dsns: [String; 2], message_bytes: usize, target_bytes: impl Fn() -> u64) {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
     for (name, dsn) in ["d0", "d1"].iter().zip(&dsns) {
         replace_file(&cluster.directory.path().join("dsn").join(name), dsn);
@@ -25,8 +28,8 @@ async fn check(disk: &SmallDisk, dsns: [String; 2], target_bytes: impl Fn() -> u
     await_control_group(&cluster).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
-    let large = "x".repeat(50_000);
-    for _ in 0..400 {
+    let large = "x".repeat(message_bytes);
+    for _ in 0..20_000_000 / message_bytes {
         alice.send_text(&bob, &large).await;
     }
 
@@ -42,7 +45,7 @@ async fn check(disk: &SmallDisk, dsns: [String; 2], target_bytes: impl Fn() -> u
         target_bytes() < EMPTY_BYTES_MAX
     })
     .await;
-    for _ in 0..20 {
+    for _ in 0..1_000_000 / message_bytes {
         alice.send_text(&bob, &large).await;
     }
     alice.send_text(&bob, "after").await;
@@ -62,7 +65,25 @@ async fn copy_within_one_postgres_server_gives_the_space_back() {
         size.map_or(u64::MAX, |size| size.parse().unwrap())
     };
     let dsns = names.each_ref().map(|name| server.dsn(name));
-    Box::pin(check(&disk, dsns, size)).await;
+    Box::pin(check(&disk, dsns, 50_000, size)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and a database server"]
+async fn copy_within_one_mariadb_server_gives_the_space_back() {
+    let disk = SmallDisk::mount(400);
+    let mut server = Server::start_below(Kind::MariaDb, disk.path()).unwrap();
+    // A binary log would keep the space of the copy.
+    server.restart_with(&["--skip-log-bin"]).unwrap();
+    let names = [(); 2].map(|()| server.create_database().unwrap());
+    let directory = PathBuf::from(server.sql("SELECT @@datadir").unwrap()).join(&names[1]);
+    let size =
+        |table: &str| std::fs::metadata(directory.join(format!("{table}.ibd"))).map_or(0, |file| file.len());
+    let dsns = names.each_ref().map(|name| server.dsn(name));
+    Box::pin(check(&disk, dsns, IN_PAGE_BYTES, || {
+        size("tim_message") + size("tim_space_reserve")
+    }))
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -72,5 +93,5 @@ async fn copy_within_one_file_system_gives_the_space_back() {
     let files = ["d0.db", "d1.db"].map(|name| disk.path().join(name));
     let size = || std::fs::metadata(&files[1]).unwrap().len();
     let dsns = files.each_ref().map(|file| format!("sqlite:{}", file.display()));
-    Box::pin(check(&disk, dsns, size)).await;
+    Box::pin(check(&disk, dsns, 50_000, size)).await;
 }

@@ -74,8 +74,8 @@ mod mariadb {
             .await;
         reserve.recheck();
         assert!(reserve.keep(&database).await.unwrap());
-        let mebibytes = "SELECT COUNT(*) FROM tim_space_reserve WHERE LENGTH(filler) = 1048576";
-        assert_eq!(fresh.sql(mebibytes).await, "64");
+        let filled = "SELECT COUNT(*) FROM tim_space_reserve WHERE LENGTH(filler3) = 65000";
+        assert_eq!(fresh.sql(filled).await, "256");
 
         until("the release", || release_leftover_reserve(&database)).await;
         assert_eq!(fresh.sql(COUNT).await, "0");

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{BYTES_MIN, SIZE_DIVISOR, open};
+use super::{BYTES_MIN, SIZE_DIVISOR, STEP_BYTES, open};
 use crate::sql::connection::{Limits, Session};
 use crate::sql::dsn::Engine;
 use crate::sql::error::DriverError;
@@ -23,8 +23,11 @@ const COUNT: &str = "SELECT CAST(COUNT(*) AS CHAR) FROM information_schema.table
 /// Fails if the table or its file is missing.
 const READ: &str = "SELECT id FROM tim_space_reserve LIMIT 1";
 const CREATE: &str = "CREATE TABLE tim_space_reserve (id INT PRIMARY KEY) ENGINE = InnoDB";
-/// Adds one MiB to each row.
-const ENLARGE: &str = "ALTER TABLE tim_space_reserve ADD filler LONGBLOB AS (REPEAT('x', 1048576)) STORED";
+/// They fit in the table's first page, so inserting them needs no space.
+const ROWS: u64 = 256;
+/// Takes four pages in each row, and so [`STEP_BYTES`] in all. With a constant default, the server needs no
+/// temporary file.
+const FILLER: &str = "LONGBLOB NOT NULL DEFAULT (REPEAT('x', 65000))";
 /// Unlike `DROP` and `TRUNCATE`, this deletes the file without needing any space.
 const DISCARD: &str = "ALTER TABLE tim_space_reserve DISCARD TABLESPACE";
 const DROP: &str = "DROP TABLE IF EXISTS tim_space_reserve";
@@ -63,7 +66,7 @@ impl Table {
             self.database = Some(database.clone());
             let bytes = *bytes.get_or_insert((size / SIZE_DIVISOR).clamp(BYTES_MIN, BYTES_MAX));
             drop_table(&mut session).await?;
-            for statement in [CREATE, &insert(bytes >> 20), ENLARGE] {
+            for statement in [CREATE, &insert(), &enlarge(bytes)] {
                 session.run(statement).await?;
             }
             self.is_complete = true;
@@ -80,9 +83,15 @@ impl Table {
     }
 }
 
-fn insert(rows: u64) -> String {
-    let rows = Vec::from_iter((0..rows).map(|id| format!("({id})")));
+fn insert() -> String {
+    let rows = Vec::from_iter((0..ROWS).map(|id| format!("({id})")));
     format!("INSERT INTO tim_space_reserve VALUES {}", rows.join(", "))
+}
+
+fn enlarge(bytes: u64) -> String {
+    let add = |number| format!("ADD filler{number} {FILLER}");
+    let columns = Vec::from_iter((0..bytes / STEP_BYTES).map(add));
+    format!("ALTER TABLE tim_space_reserve {}, FORCE", columns.join(", "))
 }
 
 async fn drop_table(session: &mut Session) -> Result<(), DriverError> {
