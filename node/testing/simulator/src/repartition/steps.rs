@@ -255,8 +255,8 @@ impl Move<'_> {
         }))
     }
 
-    /// Writes copied rows under the target's fence. A lower version never overwrites a higher one, except that
-    /// a drain deletes what the source no longer has.
+    /// Writes copied rows under the target's fence. A lower version never overwrites a higher one, except
+    /// that a drain deletes what the source no longer has.
     fn write(&mut self, rows: Vec<(Key, Contents)>, checkpoint: Option<usize>) -> Result<Next, StepError> {
         if !self.has(Mutation::StaleCopier) {
             self.check_accepts_copies()?;
