@@ -157,10 +157,15 @@ impl ManagedDatabases {
         // The controller of a template may have copied its labels to objects of these kinds.
         let templated: BTreeSet<String> = self.uids.keys().map(|(_, database)| database.clone()).collect();
         let stored = self.inventory.stored.as_ref();
-        self.evaluation.retain(|database, _| {
-            let entry = stored.and_then(|stored| stored.get(database));
-            entry.map_or(!templated.contains(database), |entry| entry.template.is_none())
-        });
+        self.evaluation.retain(
+            |database, parts| match stored.and_then(|stored| stored.get(database)) {
+                Some(entry) => entry.template.is_none(),
+                None => {
+                    !templated.contains(database)
+                        && parts.set.iter().all(|set| set.owner_references().is_empty())
+                }
+            },
+        );
         for (database, parts) in &self.evaluation {
             let wanted = objects::evaluation_stateful_set(cluster, database, self.image(context, database));
             self.inventory

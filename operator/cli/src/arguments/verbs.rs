@@ -71,7 +71,7 @@ Examples
     /// Change the number of nodes or databases
     #[command(before_help = "\
 Examples
-  tim scale chat --databases 4 --wait  spread the data over four databases (local clusters only)
+  tim scale chat --databases 4 --wait  spread the data over four databases
   tim scale chat --replicas 5          scale up without interrupting clients
   tim scale chat --replicas 2          scale down; nodes are drained before they stop")]
     Scale(ScaleArguments),
@@ -524,8 +524,8 @@ pub struct ScaleArguments {
     /// Number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000), required_unless_present = "databases")]
     pub replicas: Option<i32>,
-    /// Number of databases of a local cluster. Adds SQLite files or empties the last databases, in Balanced
-    /// mode
+    /// Number of databases. Sets spec.managedDatabases.count; a local cluster without that field gains SQLite
+    /// files or empties its last databases
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=tim_crds::cluster::DATABASES_MAX as i64), conflicts_with = "replicas")]
     pub databases: Option<u8>,
     /// Wait until all nodes are serving, or the data has moved

@@ -80,8 +80,8 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
         let message = facts.message(database, &updates);
         if database.state == DatabaseState::Provisioning && outcome.pending.is_none() {
             outcome.pending = Some(format!("{}: {message}", database.name));
-            // A stopped cluster opens no database.
-            if intent.replicas > 0 || database.weight.is_none() {
+            // Nodes that are stopped, fail to start or await a restore open no database.
+            if database.weight.is_none() || observed.nodes.iter().any(|node| node.report.is_some()) {
                 outcome.waits.push(Wait::long(
                     format!("database {} is still being provisioned", database.name),
                     "see status.databases, and the Events and pods of its object",

@@ -1,4 +1,4 @@
-//! The Kubernetes objects of managed databases. None has an owner, so deleting the TimCluster deletes no data.
+//! The Kubernetes objects of managed databases. None has an owner, so they outlive the TimCluster.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};

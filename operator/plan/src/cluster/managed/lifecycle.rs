@@ -136,7 +136,7 @@ fn resize(facts: &Facts<'_>, ledger: &mut Ledger) {
         .filter(|database| facts.is_current(database));
     let (mut active, others): (Vec<&mut Entry>, Vec<&mut Entry>) =
         current.partition(|database| is_active(database));
-    // The sort is stable, so the newest go first among those that have a weight and among those that lack one.
+    // Those that get no data yet are withdrawn first, and otherwise the newest.
     active.sort_by_key(|database| database.weight != Some(1));
     let mut lacking = wanted.saturating_sub(active.len());
     for database in active.into_iter().skip(wanted) {

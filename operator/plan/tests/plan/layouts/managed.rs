@@ -38,6 +38,17 @@ fn new_cluster_waits_for_all_its_databases_and_starts_balanced() {
 }
 
 #[test]
+fn database_is_not_blamed_while_no_node_starts() {
+    let mut site = Site::new(json!({"count": 1}));
+    while !site.is_running {
+        site.run(1);
+    }
+    let mut observed = site.observed();
+    observed.nodes.iter_mut().for_each(|node| node.report = None);
+    assert_eq!(plan(&observed).status.waits, []);
+}
+
+#[test]
 fn count_adds_and_retires_databases_and_no_number_is_reused() {
     let mut site = Site::settled(json!({"count": 1}));
     site.edit("count", json!(3));
