@@ -42,6 +42,8 @@ pub(crate) fn list() -> Vec<Task> {
             .runs(|node| rewind::confirm_after_grace(node)),
         Task::periodic("abandoned copies", "Deletes copies that ended moves have left")
             .runs(|node| repartition::abandoned::run(&node.runtime, &node.control)),
+        Task::periodic("vacuum after cleanup", "Vacuums PostgreSQL after a move")
+            .runs(|node| repartition::vacuum::run(&node.runtime, &node.control)),
         Task::periodic("recorded settings", "Records new protecting settings")
             .runs(|node| recorded_settings::run(node)),
         Task::periodic("storage key file", "Loads new storage keys")

@@ -20,6 +20,7 @@ mod space;
 mod standbys;
 mod status;
 mod steps;
+pub(crate) mod vacuum;
 
 pub(crate) use driver::{Driver, drive};
 pub(crate) use measurements::Recorders;

@@ -106,9 +106,6 @@ impl TargetSpace {
         let Ok(database) = databases.store().database(cleaned) else {
             return;
         };
-        if databases.disk_may_serve_chat(cleaned) {
-            repartition::reclaim_space(&database);
-        }
         if self.space.must_shrink(&databases.map(), cleaned) {
             repartition::shrink_files(&database);
         }

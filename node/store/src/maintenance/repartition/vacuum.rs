@@ -36,18 +36,21 @@ impl Move<'_> {
     }
 }
 
-/// Starts to make the space of deleted rows available again. Other engines than PostgreSQL need no request.
-pub fn reclaim_space(database: &Database) {
-    if database.engine() == Engine::Postgres {
-        let database = database.clone();
-        tokio::spawn(async move {
-            // On a full disk, one table's vacuum can fail, which would end a statement for all.
-            for table in MOVING {
-                let text = format!("VACUUM (PARALLEL 0) {}", table.name);
-                vacuum(database.clone(), text, Speed::Autovacuum).await;
-            }
-        });
+/// Returns whether the space of deleted rows becomes available again only through [`reclaim_space`].
+#[must_use]
+pub fn needs_vacuum(database: &Database) -> bool {
+    database.engine() == Engine::Postgres
+}
+
+/// Vacuums the tables of a PostgreSQL database, and returns whether that has succeeded for all.
+pub async fn reclaim_space(database: Database) -> bool {
+    let mut has_succeeded = true;
+    // On a full disk, one table's vacuum can fail, which would end a statement for all.
+    for table in MOVING {
+        let text = format!("VACUUM (PARALLEL 0) {}", table.name);
+        has_succeeded &= vacuum(database.clone(), text, Speed::Autovacuum).await;
     }
+    has_succeeded
 }
 
 /// Starts to return the space of deleted rows to the file system, which [`reclaim_space`] does only on
@@ -70,12 +73,13 @@ pub fn shrink_files(database: &Database) {
     });
 }
 
-async fn vacuum(database: Database, text: String, speed: Speed) {
+async fn vacuum(database: Database, text: String, speed: Speed) -> bool {
     let inner = &database.inner;
     let _turn = inner.vacuum.lock().await;
     let lineage = inner.timeline.lineage(database.engine());
     let result = run_ddl(&inner.dsn.target, lineage, inner.limits, LOCK_WAIT, speed, &text).await;
-    if let Err(error) = result {
+    if let Err(error) = &result {
         tracing::info!(database = %database.name(), statement = text, %error, "a vacuum failed");
     }
+    result.is_ok()
 }
