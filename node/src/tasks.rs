@@ -81,6 +81,7 @@ pub(crate) fn list() -> Vec<Task> {
             "repartition progress",
             "Replicates the coordinator's measurements",
         ),
+        Task::periodic("held cleanup", "Resumes a cleanup that an erasure waits for"),
         Task::driver("peer listener", "Serves other nodes and the operator"),
         Task::driver("gossip", "Detects joining and failed nodes"),
         Task::driver("control group", "Runs Raft, and maintains its voters"),

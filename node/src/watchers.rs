@@ -139,8 +139,8 @@ pub(crate) async fn control(node: Arc<Layers>) {
     let mut view = node.control.view();
     loop {
         let seen = Arc::clone(&view.borrow_and_update());
-        let holders = tim_core::repartition::abandoned::holders(&seen.state);
-        node.databases.set_unserved_copies(holders);
+        node.databases
+            .set_row_copies(crate::repartition::row_copies(&seen.state));
         let map = seen.state.map.clone();
         if let Some(map) = map.and_then(|map| node.databases.adopt(map)) {
             node.engine.post(Input::Map(map));

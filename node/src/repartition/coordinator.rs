@@ -1,5 +1,6 @@
 //! Runs the coordinator of one repartition: performs its effects, and replicates its measurements.
 
+use super::erasures::WaitingErasures;
 use super::limits;
 use super::measurements::{Measurements, Recorder};
 use super::steps::Steps;
@@ -46,14 +47,17 @@ impl Coordination {
     /// Runs one repartition until it ends or this node loses the leadership. Returning aborts the running
     /// step.
     pub(super) async fn run(&self, term: Term, held: &Repartition) {
+        let erasures = WaitingErasures::default();
+        let operation = &held.progress.plan.operation;
         tokio::select! {
-            () = self.coordinate(term, held.clone()) => {}
+            () = self.coordinate(term, held.clone(), &erasures) => {}
+            () = erasures.watch(&self.health, &self.control, &self.databases, operation) => {}
             () = self.replicate_measurements(held) => {}
         }
     }
 
     #[tim_macros::boxed]
-    async fn coordinate(&self, term: Term, mut known: Repartition) {
+    async fn coordinate(&self, term: Term, mut known: Repartition, erasures: &WaitingErasures) {
         let operation = known.progress.plan.operation.clone();
         tracing::info!(tim.repartition.id = operation.0, term = term.0, phase = ?known.progress.phase, "coordinating");
         let mut status = self.control.status();
@@ -123,7 +127,7 @@ impl Coordination {
                 }
             }
             // First in the queue, so that no result of a step starts a cutover after a timed hold has begun.
-            let current = known.settings.at(clock::wall_ms());
+            let current = erasures.apply(known.settings.at(clock::wall_ms()));
             if current != settings {
                 settings = current;
                 steps.apply(settings);

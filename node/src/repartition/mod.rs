@@ -6,8 +6,10 @@
 
 pub(crate) mod abandoned;
 mod coordinator;
+mod copies;
 mod driver;
 mod durable;
+mod erasures;
 mod fail_point;
 mod flush;
 mod measurements;
@@ -22,6 +24,7 @@ mod status;
 mod steps;
 pub(crate) mod vacuum;
 
+pub(crate) use copies::row_copies;
 pub(crate) use driver::{Driver, drive};
 pub(crate) use measurements::Recorders;
 pub(crate) use planning::{Operation, Request};

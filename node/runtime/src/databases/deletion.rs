@@ -44,18 +44,6 @@ forward! {
 }
 
 impl Databases {
-    /// Records the databases that may hold the copy of a cancelled or failed repartition.
-    pub fn set_unserved_copies(&self, holders: BTreeSet<DatabaseName>) {
-        *self.unserved_copies.lock() = holders;
-    }
-
-    /// Returns whether one of those is still declared. Erasures do not reach its copy, so none is complete.
-    pub fn has_unserved_copy(&self) -> bool {
-        let declared = self.declared();
-        let holders = self.unserved_copies.lock();
-        declared.iter().any(|name| holders.contains(name))
-    }
-
     /// Removes a deleted account from a room.
     #[crate::boxed]
     pub async fn detach_from_room(

@@ -58,6 +58,7 @@ mod rewind;
 mod rooms;
 mod roster;
 mod routing;
+mod row_copies;
 mod sent;
 mod shared_read;
 mod shown;
@@ -77,6 +78,7 @@ pub use map::follow;
 pub use reads::Gaps;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
+pub use row_copies::RowCopies;
 pub use waiting::Waiting;
 
 use crate::batcher::Batcher;
@@ -113,8 +115,7 @@ pub struct Databases {
     map: ArcSwap<PartitionMap>,
     /// See [`Self::missing_ranges`].
     missing: parking_lot::Mutex<BTreeSet<Slot>>,
-    /// See [`Self::has_unserved_copy`].
-    unserved_copies: parking_lot::Mutex<BTreeSet<DatabaseName>>,
+    row_copies: parking_lot::Mutex<RowCopies>,
     /// Notified to refresh the map, as when a fence has refused an operation.
     pub need_map: Arc<Notify>,
     /// Notified to probe all databases at once.
@@ -214,7 +215,7 @@ impl Databases {
             index: Index::new(Arc::clone(&map)).into(),
             map: ArcSwap::new(map),
             missing: parking_lot::Mutex::default(),
-            unserved_copies: parking_lot::Mutex::default(),
+            row_copies: parking_lot::Mutex::default(),
             need_map: Arc::default(),
             need_probe: Notify::new(),
             settled: Notify::new(),

@@ -224,8 +224,8 @@ impl Erasure {
         for identity in identities {
             databases.erase_from_identity(&identity, account).await?;
         }
-        if databases.has_unserved_copy() {
-            return Err(Stopped::Waiting("the deletion of an abandoned copy"));
+        if !databases.await_copied_deletions().await? {
+            return Err(Stopped::Waiting("a repartition to delete its copy of the rows"));
         }
         let id = if frees_id(&self.accounts, deletion) {
             DeletedId::Free

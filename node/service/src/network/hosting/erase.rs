@@ -40,7 +40,7 @@ impl Addresses {
         }
         if databases.remove_devices(&account).await? == Removal::Copying
             || databases.remove_reports_about(&account).await? == Removal::Copying
-            || databases.has_unserved_copy()
+            || !databases.await_copied_deletions().await?
         {
             return Ok(false);
         }
