@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_store::{ConnectionObserver, ConnectionUse, PoolSize};
+use tim_telemetry::waits::{self, Cause};
 use tim_telemetry::{Histogram, KeyValue, attribute, histogram, names, observe_f64_counter, observe_u64};
 use tokio::time::Instant;
 
@@ -21,6 +22,7 @@ struct Latencies {
 
 impl ConnectionObserver for Latencies {
     fn observe(&self, database: &DatabaseName, used: ConnectionUse) {
+        note_waits(database, &used);
         let label = [label(database)];
         self.wait.record(used.waited.as_secs_f64(), &label);
         match used.held {
@@ -28,6 +30,17 @@ impl ConnectionObserver for Latencies {
             Some(held) => self.read.record(held.as_secs_f64(), &label),
             None => {}
         }
+    }
+}
+
+/// The connection has just been returned, in the task that has used it.
+fn note_waits(database: &DatabaseName, used: &ConnectionUse) {
+    let held = used.held.unwrap_or_default();
+    if used.waited.max(held) >= waits::WAIT_MIN {
+        let now = Instant::now();
+        let acquired = now - held;
+        waits::note(Cause::Pool, database.as_str(), acquired - used.waited, acquired);
+        waits::note(Cause::Database, database.as_str(), acquired, now);
     }
 }
 

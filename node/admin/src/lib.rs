@@ -25,13 +25,17 @@ pub use access::{Access, AdminState, Bots, NewToken, Scope, Tenants, new_token};
 pub use api::{Route, document as api_document, routes};
 
 use axum::Router;
+use axum::middleware::from_fn;
 use axum::routing::get;
 
 /// Returns the routes of the HTTP and WebSocket APIs, and of the web console.
 pub fn router<S>(state: AdminState) -> Router<S> {
     Router::new()
         .route("/tim", get(socket::upgrade))
-        .nest(api::PREFIX, api::router(state.clone()))
+        .nest(
+            api::PREFIX,
+            api::router(state.clone()).layer(from_fn(access::continue_trace)),
+        )
         .merge(tim_2_0::router(state.clone()))
         .merge(web_console::router())
         .merge(console_sign_on::router(state.clone()))

@@ -134,6 +134,11 @@ impl Refusal {
         std::mem::take(&mut self.is_uncounted)
     }
 
+    /// Returns the `error.type` of a server error that has yet to be counted.
+    pub(crate) fn server_error(&self) -> Option<&'static str> {
+        self.is_uncounted.then_some(self.error_type)
+    }
+
     /// Counts the rejection of a message.
     pub(crate) fn count_as_message(&mut self, metrics: &Metrics) {
         let is_server_error = self.take_server_error();

@@ -16,7 +16,7 @@ use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ViewHash};
 use tim_core::presence::{Lookup, Registration, StoreEvent};
 use tim_core::submit::Outcome;
-use tim_telemetry::TraceContext;
+use tim_telemetry::{TraceContext, waits};
 use tokio::sync::{mpsc, oneshot};
 
 /// How often a drain checks whether the homes are idle.
@@ -138,11 +138,14 @@ impl Engine {
     #[crate::boxed]
     pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
         let session = random::session_id();
+        let key = submission.key;
         let (reply, outcome) = oneshot::channel();
         let input = Input::Submit(session, submission);
         let shard = &self.shards[input.shard(self.shards.len())?];
         drop(shard.send(Command::Tell(session, input, reply)));
-        outcome.await.ok()
+        let outcome = outcome.await.ok();
+        waits::note_all(waits::detach(key.0));
+        outcome
     }
 
     pub fn session_opened(&self, registration: Registration) {

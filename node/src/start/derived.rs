@@ -3,6 +3,7 @@
 use anyhow::Context;
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
+use std::time::Duration;
 use tim_config::{AccountIds, Cursors, NodeConfig};
 use tim_core::cursor_sets::CursorSets;
 use tim_core::id::{DatabaseName, Epoch, Slot};
@@ -88,6 +89,7 @@ pub fn telemetry_settings(config: &NodeConfig) -> Settings {
         log_filter: log_filter(&config.telemetry.log_filter),
         log_json: config.telemetry.log_json,
         trace_ratio: config.telemetry.trace_ratio,
+        slow_request: Duration::from_millis(config.telemetry.slow_request_millis),
         ..Settings::new("tim-node", env!("CARGO_PKG_VERSION"))
     }
 }

@@ -153,6 +153,7 @@ mod operation {
     mod scale_out;
     mod shards;
     mod shared_disks;
+    mod slow_requests;
     mod standbys;
     mod telemetry;
     mod three_nodes;

@@ -1,8 +1,24 @@
 //! Telemetry of an admin call: a span while it runs, and a counter when it ends.
 
+use axum::extract::Request;
+use axum::middleware::Next;
+use axum::response::Response;
 use std::net::IpAddr;
 use tim_node_service::Service;
-use tim_telemetry::{Kind, Span, attribute, names};
+use tim_telemetry::slow::{self, Ended};
+use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+use tokio::time::Instant;
+
+tokio::task_local! {
+    static CALLER: Option<TraceContext>;
+}
+
+/// Makes the span of an HTTP request continue the trace in its `traceparent` header.
+pub(crate) async fn continue_trace(request: Request, next: Next) -> Response {
+    let header = request.headers().get("traceparent");
+    let caller = header.and_then(|value| TraceContext::parse_any(value.to_str().ok()?));
+    CALLER.scope(caller, next.run(request)).await
+}
 
 /// The API through which a call arrives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,16 +49,31 @@ impl Interface {
 pub(crate) struct Observed {
     operation: &'static str,
     span: Span,
+    ended: Ended,
 }
 
 impl Observed {
     pub(crate) fn begin(interface: Interface, operation: &'static str) -> Self {
-        let mut span = Span::root(&names::ADMIN_CALL, Kind::Server);
+        let parent = CALLER.try_with(|caller| *caller).ok().flatten();
+        let mut span = Span::sampled(&names::ADMIN_CALL, Kind::Server, parent);
         if span.is_recording() {
             span.set(attribute(&names::ADMIN_INTERFACE, interface.name()));
             span.set(attribute(&names::ADMIN_OPERATION, operation));
         }
-        Self { operation, span }
+        let ended = Ended {
+            parent,
+            ..Ended::new(&names::ADMIN_CALL, operation, Instant::now())
+        };
+        Self {
+            operation,
+            span,
+            ended,
+        }
+    }
+
+    /// Notes that the call has failed with a server error, if it has.
+    pub(crate) fn note_server_error(&mut self, error_type: Option<&'static str>) {
+        self.ended.server_error = error_type;
     }
 
     /// Records a rejected authentication, with the address and, if it is certain, the administrator's name.
@@ -67,6 +98,7 @@ impl Observed {
     /// Ends the span and counts the call. `cause` is set if it was rejected.
     pub(crate) fn end(mut self, service: &Service, cause: Option<&'static str>) {
         service.runtime.metrics.administered(self.operation, cause);
+        slow::observe(&self.ended, &mut self.span);
         let outcome = if cause.is_some() { "refused" } else { "done" };
         self.span.set(attribute(&names::ADMIN_OUTCOME, outcome));
         if let Some(cause) = cause {

@@ -238,7 +238,11 @@ pub fn to_reply(message: PeerMessage) -> Option<peer::AppendReply> {
         _ => return None,
     };
     let reply = Some(reply);
-    Some(peer::AppendReply { lane, reply })
+    Some(peer::AppendReply {
+        lane,
+        reply,
+        ..peer::AppendReply::default()
+    })
 }
 
 fn to_answer(answer: Answer) -> AnswerKind {

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use tim_core::conversation::Operation;
 use tim_core::id::{AccountId, MessageKey, RoomId};
 use tim_node_runtime::backlog::Backlog;
-use tim_telemetry::Span;
+use tim_telemetry::slow::{self, Ended};
+use tim_telemetry::waits::{self, Cause, Wait};
+use tim_telemetry::{Span, names};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -24,12 +26,37 @@ pub(crate) struct Pending {
     pub(crate) room: Option<RoomId>,
     /// Size of the body.
     pub(crate) bytes: usize,
-    /// When the frame was read.
+    /// When its authorisation began.
+    pub(crate) began: Instant,
+    /// When it was authorised.
     pub(crate) since: Instant,
     /// When it entered its lane, which is later if it waited for the send hook.
     pub(crate) submitted: Instant,
     /// The root span, which ends with the response.
     pub(crate) span: Span,
+    /// The `error.type` if the server has failed.
+    pub(crate) server_error: Option<&'static str>,
+}
+
+/// This also records a slow message whose sender has left before the outcome.
+impl Drop for Pending {
+    fn drop(&mut self) {
+        if self.submitted > self.since && slow::is_worth_explaining(self.submitted - self.since) {
+            waits::attach(self.key.0, || {
+                vec![Wait::new(Cause::SendHook, "", self.since, self.submitted)]
+            });
+        }
+        let id = self.client_id.unwrap_or_else(|| self.key.wire_id());
+        if self.span.is_recording() {
+            self.span.set(slow::message_id(id));
+        }
+        let ended = Ended {
+            server_error: self.server_error,
+            message: Some((self.key.0, id)),
+            ..Ended::new(&names::FRAME_MESSAGE, "message", self.began)
+        };
+        slow::observe(&ended, &mut self.span);
+    }
 }
 
 /// Reading from a client pauses once its pending message bodies total this many bytes.
@@ -167,9 +194,11 @@ mod tests {
             peer: AccountId::new("peer").unwrap(),
             room: None,
             bytes,
+            began: Instant::now(),
             since: Instant::now(),
             submitted: Instant::now(),
             span: Span::none(),
+            server_error: None,
         }
     }
 

@@ -8,6 +8,8 @@ use tim_core::conversation::FenceRefusal;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::placement;
 use tim_store::{Admitted, Database, StoreError};
+use tim_telemetry::waits::{self, Cause};
+use tokio::time::Instant;
 
 /// Attempts of an operation that a fence refuses.
 const MAP_ATTEMPTS: u32 = 20;
@@ -226,5 +228,7 @@ impl Pending {
 #[crate::boxed]
 async fn wait_for_map() {
     let wait = crate::random::jittered_ms(MAP_WAIT_MS);
+    let since = Instant::now();
     tokio::time::sleep(std::time::Duration::from_millis(wait)).await;
+    waits::note(Cause::Cutover, "", since, Instant::now());
 }

@@ -3,6 +3,7 @@
 //! On one node, a message passes from its lane through its home to the receiving session within one task.
 //! Transactions and peer calls run elsewhere and post their results back.
 
+mod delays;
 mod merging;
 mod spans;
 mod worker;

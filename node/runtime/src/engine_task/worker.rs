@@ -1,6 +1,7 @@
 //! The task of one shard: feeds it commands and time, and carries out its effects.
 
 use super::Parts;
+use super::delays::{Delays, ForShard};
 use super::merging::Merging;
 use super::spans::Traced;
 use crate::clock;
@@ -18,7 +19,7 @@ use tim_core::engine::{Effect, PeerMessage, Shard, Sink};
 use tim_core::home::RequestId;
 use tim_core::id::{DatabaseName, NodeName, SessionId};
 use tim_core::session;
-use tim_core::submit::Outcome;
+use tim_core::submit::{Answer, Outcome};
 use tim_core::time::Moment;
 use tim_telemetry::{TraceContext, attribute, names};
 use tokio::sync::{mpsc, oneshot};
@@ -35,6 +36,7 @@ struct Worker {
     engine: Engine,
     parts: Arc<Parts>,
     traced: Traced,
+    delays: Delays,
     /// Start times of look-ups at peers.
     asked_at: HashMap<u64, Instant>,
     /// When the view changed, until all sessions are registered again. Only on shard 0.
@@ -61,6 +63,7 @@ pub(super) async fn run(
         engine,
         parts,
         traced: Traced::default(),
+        delays: Delays::new(),
         asked_at: HashMap::new(),
         repairing: None,
         told: HashMap::new(),
@@ -91,6 +94,7 @@ pub(super) async fn run(
             }
         }
         let now = clock::now();
+        worker.delays.begin_turn();
         for command in commands.drain(..) {
             worker.command(&mut shard, now, command);
         }
@@ -116,6 +120,7 @@ impl Worker {
             }
             Command::Tell(session, input, reply) => {
                 self.told.insert(session, reply);
+                self.observe(shard, &input, None);
                 shard.handle(now, input, self);
             }
             Command::Merge(submissions, reply) => {
@@ -160,10 +165,18 @@ impl Worker {
     /// Starts and ends the spans and timings that an input marks.
     fn observe(&mut self, shard: &Shard, input: &Input, trace: Option<TraceContext>) {
         match input {
-            Input::Submit(_, submission) => self.traced.submitted(submission.key, trace),
-            Input::Received(_, PeerMessage::Submit(_, submission)) => {
-                self.traced.arrived(submission.key, trace)
+            Input::Submit(session, submission) => {
+                // Nobody waits for a replicated event.
+                if !self.merging.has(*session) {
+                    self.delays.arrived(submission.key);
+                }
+                self.traced.submitted(submission.key, trace);
             }
+            Input::Received(_, PeerMessage::Submit(_, submission)) => {
+                self.delays.arrived(submission.key);
+                self.traced.arrived(submission.key, trace);
+            }
+            Input::BatchDone(_, result) if is_fenced(result) => self.delays.fenced(),
             Input::Received(_, PeerMessage::LookupAnswer(request, _))
             | Input::SendFailed(_, PeerMessage::Lookup(request, ..)) => {
                 if let Some(asked) = self.asked_at.remove(request) {
@@ -211,7 +224,15 @@ impl Worker {
 
     fn send(&mut self, to: &NodeName, message: PeerMessage) {
         let traces = match &message {
-            PeerMessage::Submit(_, submission) => self.traced.at_remote_home(submission.key),
+            PeerMessage::Submit(_, submission) => {
+                self.delays.sent(submission.key, to);
+                self.traced.at_remote_home(submission.key)
+            }
+            PeerMessage::Answer(lane, _, _, Answer::Stored { entry, .. }) => {
+                self.delays
+                    .left(entry.key, lane.conversation, &self.parts.databases);
+                Vec::new()
+            }
             PeerMessage::Deliver(pushes) => self.traced.sending(pushes),
             PeerMessage::Lookup(request, ..) => {
                 self.asked_at.insert(*request, Instant::now());
@@ -236,11 +257,13 @@ impl Worker {
             .committing(self.parts.databases.store(), &database, &batches, messages);
         let parts = self.parts.clone();
         let engine = self.engine.clone();
+        let for_shard = ForShard::begin();
         tokio::spawn(async move {
             let begun = Instant::now();
             let (result, cause) = parts.databases.run_batch(&database, batches).await;
             record_batch(&parts.metrics, &database, messages, begun.elapsed(), &result);
             spans.end(cause);
+            for_shard.end(&database);
             engine.post(Input::BatchDone(request, result));
         });
     }
@@ -254,15 +277,21 @@ impl Sink for Worker {
             Effect::Load(request, database, conversations) => {
                 let databases = self.parts.databases.clone();
                 let engine = self.engine.clone();
+                let for_shard = ForShard::begin();
                 tokio::spawn(async move {
                     let found = databases.load(&database, conversations).await;
+                    for_shard.end(&database);
                     engine.post(Input::Loaded(request, found));
                 });
             }
             Effect::RunBatch(request, database, batches) => self.run_batch(request, database, batches),
-            Effect::NeedMap => self.parts.need_map.notify_one(),
+            Effect::NeedMap => {
+                self.delays.fenced();
+                self.parts.need_map.notify_one();
+            }
             Effect::Outcome(session, conversation, key, outcome) => {
                 self.traced.outcome(key, &outcome);
+                self.delays.left(key, conversation, &self.parts.databases);
                 if let Some(reply) = self.told.remove(&session) {
                     self.finished.push(session);
                     drop(reply.send(outcome));
@@ -307,6 +336,15 @@ impl Sink for Worker {
     fn committed(&mut self, entries: &[Committed]) {
         self.traced.looking_up(entries);
     }
+}
+
+fn is_fenced(result: &BatchResult) -> bool {
+    let BatchResult::Committed(outcomes) = result else {
+        return false;
+    };
+    outcomes
+        .iter()
+        .any(|outcome| matches!(outcome, ConversationOutcome::Fenced(_)))
 }
 
 fn record_batch(

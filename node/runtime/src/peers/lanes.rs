@@ -6,7 +6,6 @@ use super::stream::Stream;
 use super::{ToPeer, convert};
 use crate::engine::Input;
 use futures::StreamExt;
-use tim_peer::lanes;
 use tim_proto::peer::v1::{AppendReply, AppendRequest};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -58,7 +57,7 @@ async fn open(way: &PeerContext) -> Option<Stream<AppendRequest>> {
 /// Posts responses to the engine until the stream ends, and then notifies the lanes.
 async fn answers(way: PeerContext, mut replies: tonic::Streaming<AppendReply>) {
     while let Some(Ok(reply)) = replies.next().await {
-        if let Some(message) = lanes::append_reply(reply) {
+        if let Some(message) = convert::append_reply(reply) {
             way.engine.post(Input::Received(way.to.clone(), message));
         }
     }

@@ -19,6 +19,9 @@ pub struct Telemetry {
     pub log_json: bool,
     /// Trace sampling ratio, from 0.0 to 1.0.
     pub trace_ratio: f64,
+    /// A request that takes this long, or fails with a server error, is traced, logged and listed in the
+    /// status whatever `trace_ratio` is. A node records at most 10 a second. 0 records none.
+    pub slow_request_millis: u64,
 }
 
 impl Default for Telemetry {
@@ -28,6 +31,7 @@ impl Default for Telemetry {
             log_filter: String::from("info"),
             log_json: true,
             trace_ratio: 0.01,
+            slow_request_millis: 500,
         }
     }
 }

@@ -525,10 +525,16 @@ pub struct Submit {
     #[prost(bytes = "bytes", tag = "16")]
     pub federated: ::prost::bytes::Bytes,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendReply {
     #[prost(message, optional, tag = "1")]
     pub lane: ::core::option::Option<Lane>,
+    /// Where a slow message has waited at the home. Only for telemetry.
+    #[prost(message, repeated, tag = "15")]
+    pub waits: ::prost::alloc::vec::Vec<Wait>,
+    /// That message's key. Empty without waits.
+    #[prost(bytes = "bytes", tag = "14")]
+    pub slow_message_key: ::prost::bytes::Bytes,
     #[prost(oneof = "append_reply::Reply", tags = "2, 3, 4")]
     pub reply: ::core::option::Option<append_reply::Reply>,
 }
@@ -543,6 +549,20 @@ pub mod append_reply {
         #[prost(message, tag = "4")]
         Answer(super::Answer),
     }
+}
+/// The times count back from the reply, so they need no common clock.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Wait {
+    /// A cause that the receiver does not know is ignored.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    /// The name of the database.
+    #[prost(string, tag = "2")]
+    pub place: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub began_millis_ago: u32,
+    #[prost(uint32, tag = "4")]
+    pub ended_millis_ago: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Opened {

@@ -49,6 +49,11 @@ impl TraceContext {
         self.trace_id
     }
 
+    /// Returns the trace ID as tracing tools show it.
+    pub fn trace_id_text(&self) -> String {
+        TraceId::from_bytes(self.trace_id).to_string()
+    }
+
     /// Returns the ID of the parent span.
     pub fn span_id(&self) -> [u8; 8] {
         self.span_id
@@ -98,6 +103,15 @@ impl TraceContext {
 
     /// Reads a `traceparent` header's value.
     pub fn parse(traceparent: &str) -> Option<Self> {
+        Self::parse_with_flags(traceparent, 0)
+    }
+
+    /// Like [`Self::parse`], also for a trace that its sender has not sampled.
+    pub fn parse_any(traceparent: &str) -> Option<Self> {
+        Self::parse_with_flags(traceparent, TraceFlags::SAMPLED.to_u8().into())
+    }
+
+    fn parse_with_flags(traceparent: &str, added: u32) -> Option<Self> {
         let mut parts = traceparent.split('-');
         let _version = parts.next()?;
         let trace = parts.next()?;
@@ -106,7 +120,7 @@ impl TraceContext {
         Self::from_parts(
             &TraceId::from_hex(trace).ok()?.to_bytes(),
             &SpanId::from_hex(span).ok()?.to_bytes(),
-            u32::from_str_radix(flags, 16).ok()?,
+            u32::from_str_radix(flags, 16).ok()? | added,
         )
     }
 }

@@ -9,7 +9,8 @@
 //! signal carries message content, an account name or a client's address.
 //!
 //! The message path uses [`Span`], which is a null pointer for traces that are not sampled. The sampling
-//! decision is made once, at the sender's frame, and propagates with [`TraceContext`].
+//! decision is made once, at the sender's frame, and propagates with [`TraceContext`]. A request that
+//! turns out [`slow`] gets its spans afterwards.
 
 #![allow(missing_docs, reason = "internal crate")]
 
@@ -25,8 +26,10 @@ mod otlp;
 mod reference;
 mod resource;
 mod settings;
+pub mod slow;
 mod span;
 mod start;
+pub mod waits;
 
 pub use context::TraceContext;
 pub use instruments::{
@@ -34,7 +37,7 @@ pub use instruments::{
     observe_f64_counter, observe_i64, observe_u64, observe_u64_counter, up_down_counter,
 };
 pub use opentelemetry::KeyValue;
-pub use operation::{OperationTrace, RepeatSampler};
+pub use operation::{OperationTrace, RepeatSampler, current_trace, in_trace, with_trace};
 pub use reference::reference_markdown;
 pub use settings::Settings;
 pub use span::{Kind, Span};

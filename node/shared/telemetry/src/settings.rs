@@ -1,6 +1,7 @@
 //! The identity of a process and the destination of its telemetry.
 
 use crate::environment::Environment;
+use std::time::Duration;
 
 /// Input of [`crate::start`], which also reads the standard `OTEL_*` variables.
 #[derive(Debug, Clone, PartialEq)]
@@ -23,6 +24,8 @@ pub struct Settings {
     /// Share of messages to trace, from 0.0 to 1.0. `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG`
     /// override it.
     pub trace_ratio: f64,
+    /// Requests that take this long are [always recorded](crate::slow), as are failed ones. Zero records none.
+    pub slow_request: Duration,
 }
 
 impl Settings {
@@ -37,6 +40,7 @@ impl Settings {
             log_filter: String::from("info"),
             log_json: false,
             trace_ratio: 0.01,
+            slow_request: Duration::ZERO,
         }
     }
 

@@ -63,6 +63,12 @@ impl Span {
 
     /// Starts a trace, with the probability of the sampling ratio.
     pub fn root(name: &SpanName, kind: Kind) -> Self {
+        Self::sampled(name, kind, None)
+    }
+
+    /// Like [`Span::root`], but continues the trace of a caller that has one. The caller's own sampling
+    /// decision does not count, so it cannot make this process export more.
+    pub fn sampled(name: &SpanName, kind: Kind, caller: Option<TraceContext>) -> Self {
         let is_sampled = match THRESHOLD.get() {
             Some(&threshold) => threshold > 0 && u64::from(rand::rng().random::<u32>()) < threshold,
             None => ledger::lacks(name),
@@ -70,7 +76,8 @@ impl Span {
         if !is_sampled {
             return Self::none();
         }
-        Self::begin(name, kind, &Context::new(), None)
+        let parent = caller.map_or_else(Context::new, |caller| caller.parent());
+        Self::begin(name, kind, &parent, None)
     }
 
     /// Starts a trace regardless of the sampling ratio, if traces are exported. Use it for rare work.
@@ -126,6 +133,13 @@ impl Span {
     pub fn set(&mut self, attribute: KeyValue) {
         if let Some(span) = &mut self.0 {
             span.set_attribute(attribute);
+        }
+    }
+
+    /// Replaces the placeholder in a declared name.
+    pub(crate) fn rename(&mut self, name: String) {
+        if let Some(span) = &mut self.0 {
+            span.update_name(name);
         }
     }
 

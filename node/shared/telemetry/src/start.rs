@@ -2,7 +2,7 @@
 
 use crate::environment::Environment;
 use crate::logs::BoxedLayer;
-use crate::{Settings, exporters, instruments, ledger, logs, resource, span};
+use crate::{Settings, exporters, instruments, ledger, logs, resource, slow, span};
 use opentelemetry::global;
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_appender_tracing::layer::OpenTelemetryTracingBridge;
@@ -61,6 +61,7 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     let tracer = ratio.and_then(|_| exporters::tracer(settings, &environment, resource.clone()));
     let logger = exporters::logger(settings, &environment, resource);
     global::set_meter_provider(meter.clone());
+    slow::start(settings.slow_request);
     global::set_text_map_propagator(TraceContextPropagator::new());
     if let (Some(tracer), Some(ratio)) = (&tracer, ratio) {
         global::set_tracer_provider(tracer.clone());
@@ -96,6 +97,7 @@ pub fn start_on_thread(settings: &Settings, log: File) -> Result<(Telemetry, Def
     let registry = prometheus::Registry::new();
     let meter = exporters::meter(settings, &environment, resource, &registry)?;
     instruments::use_on_thread(&meter);
+    slow::start_on_thread(settings.slow_request);
     let subscriber = tracing_subscriber::registry()
         .with(ledger::tracer().as_ref().map(span_layer))
         .with(logs::filter(&settings.log_filter, &environment))

@@ -11,7 +11,7 @@ use crate::support::{self, TestCluster, WAIT_TIMEOUT, Wait, node_binary};
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
-use tim_proto::control::v1::RepartitionPhase;
+use tim_proto::control::v1::{RepartitionPhase, UpdateRepartitionRequest};
 use tim_telemetry::OperationTrace;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -84,7 +84,7 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
         .collect();
     for span in collector.spans() {
         assert!(
-            listed.contains(span.name.as_str()),
+            listed.contains(span.name.as_str()) || span.name.starts_with("tim.wait "),
             "{} is in no reference",
             span.name
         );
@@ -170,9 +170,8 @@ async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
     );
 }
 
-/// Only a process exports telemetry.
-#[tokio::test]
-async fn all_steps_of_a_repartition_are_in_the_trace_of_its_operation() {
+/// Starts a node whose slots are all in `d0`. Only a process exports telemetry.
+async fn before_a_split() -> (TestCluster, Collector) {
     let (collector, endpoint) = Collector::start().await;
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\n");
@@ -185,16 +184,48 @@ async fn all_steps_of_a_repartition_are_in_the_trace_of_its_operation() {
     cluster.spawn_as(0, command);
     cluster.ready(0).await;
     await_control_group(&cluster).await;
+    (cluster, collector)
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn failed_step_of_a_repartition_has_an_error_type() {
+    let (cluster, collector) = before_a_split().await;
+    support::sqlite::query(
+        &cluster.directory.path().join("data/d1.db"),
+        "CREATE TRIGGER broken BEFORE INSERT ON tim_fence BEGIN SELECT RAISE(ABORT, 'broken'); END",
+    );
     let mut control = support::operator::connect(&cluster, 0).await;
     assert_eq!(
-        start(&mut control, split_request("traced", 1, 60_000)).await,
+        start(&mut control, split_request("broken", 1, 60_000)).await,
         None
     );
+    let failed = |span: &Span| span.attributes.contains_key("error.type");
+    let span = exported(&collector, "tim.repartition prepare", failed).await;
+    assert_eq!(span.trace, OperationTrace::of("broken").context().trace_id());
+}
+
+#[tokio::test]
+async fn all_steps_and_waits_of_a_repartition_are_in_the_trace_of_its_operation() {
+    let (cluster, collector) = before_a_split().await;
+    let mut control = support::operator::connect(&cluster, 0).await;
+    let mut request = split_request("traced", 1, 60_000);
+    request.manual_cutover = true;
+    assert_eq!(start(&mut control, request).await, None);
+    until_phase(&mut control, "traced", RepartitionPhase::ReadyToCutOver).await;
+    let approval = UpdateRepartitionRequest {
+        operation_id: "traced".to_owned(),
+        approved: true,
+        ..UpdateRepartitionRequest::default()
+    };
+    control.update_repartition(approval).await.unwrap();
     until_phase(&mut control, "traced", RepartitionPhase::Succeeded).await;
 
     for step in ["prepare", "mark", "copy", "verify", "cutover", "clean"] {
         exported(&collector, &format!("tim.repartition {step}"), |_| true).await;
     }
+    let wait = exported(&collector, "tim.repartition wait", |_| true).await;
+    assert_eq!(wait.attributes["tim.repartition.wait"], "approval");
     let root = OperationTrace::of("traced").context();
     for span in collector.spans() {
         if span.name.starts_with("tim.repartition ") {

@@ -11,6 +11,7 @@ use tim_node_service::accounts::Requester;
 use tim_node_service::policy::{Ordering, Policy, Route};
 use tim_node_service::{Error, messenger};
 use tim_store::Priority;
+use tim_telemetry::slow::{self, Ended};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::complete::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
@@ -164,6 +165,11 @@ impl Call {
         if let Some(error_type) = error_type {
             self.span.fail(error_type);
         }
+        let ended = Ended {
+            server_error: error_type.filter(|_| is_server_error),
+            ..Ended::new(&names::FRAME_REQUEST, self.policy.name, self.since)
+        };
+        slow::observe(&ended, &mut self.span);
         edge.runtime
             .metrics
             .request_answered(self.policy.name, self.since, error_type);

@@ -16,6 +16,7 @@ use tim_node_service::Error;
 use tim_node_service::accounts::login;
 use tim_node_service::accounts::login::LoggedIn;
 use tim_store::Priority;
+use tim_telemetry::slow::{self, Ended};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::{ClientFrame, Command, ConnectionId, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 use tokio::time::Instant;
@@ -24,6 +25,8 @@ use tokio::time::Instant;
 struct Attempt {
     begun: Instant,
     span: Span,
+    /// The `error.type` if the server has failed.
+    server_error: Option<&'static str>,
 }
 
 /// Starts a login.
@@ -32,6 +35,7 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let attempt = Attempt {
         begun: clock::ordered_now(),
         span: Span::root(&names::FRAME_LOGIN, Kind::Server),
+        server_error: None,
     };
     if !connection.edge.runtime.takes_logins() {
         return elsewhere(connection, attempt);
@@ -85,6 +89,11 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
 }
 
 fn record(connection: &Connection, outcome: &'static str, mut attempt: Attempt) {
+    let ended = Ended {
+        server_error: attempt.server_error,
+        ..Ended::new(&names::FRAME_LOGIN, "login", attempt.begun)
+    };
+    slow::observe(&ended, &mut attempt.span);
     attempt.span.set(attribute(&names::LOGIN_OUTCOME, outcome));
     connection.edge.runtime.metrics.login_duration.record(
         attempt.begun.elapsed().as_secs_f64(),
@@ -102,6 +111,7 @@ fn elsewhere(connection: &mut Connection, attempt: Attempt) {
 /// Responds in the frame's own encoding, because no login has chosen one.
 fn refused(connection: &mut Connection, mut refusal: Refusal, encoding: Encoding, mut attempt: Attempt) {
     attempt.span.fail(refusal.error_type);
+    attempt.server_error = refusal.server_error();
     let outcome = match refusal.code {
         ErrorCode::Overload => "busy",
         ErrorCode::Database => "failed",

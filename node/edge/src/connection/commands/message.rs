@@ -14,10 +14,12 @@ use tim_node_runtime::clock;
 use tim_node_runtime::session::Receiver;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, Unmoderated, tim};
 use tim_store::Priority;
+use tim_telemetry::slow::{self, Ended};
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
+use tokio::time::Instant;
 
 pub(super) fn begin(connection: &mut Connection, frame: Command, message: TimMessage) {
     let id = client_id(&message);
@@ -54,16 +56,24 @@ pub(super) fn submit(
         Ok(command) => command,
         Err(error) => return fail(connection, error),
     };
+    let began = connection.now().instant;
     connection.call(
         "message",
         |service, principal| {
             Priority::Commit.scope(async move { service.send_path.prepare(&principal, command).await })
         },
         move |connection, prepared| match prepared {
-            Ok(Prepared::Store(draft)) => enqueue(connection, frame, draft),
-            Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, unmoderated),
+            Ok(Prepared::Store(draft)) => enqueue(connection, frame, began, draft),
+            Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, began, unmoderated),
             Ok(Prepared::Relay(transient)) => relay(connection, transient, fail),
-            Err(error) => fail(connection, error),
+            Err(error) => {
+                let ended = Ended {
+                    server_error: error.is_server_error().then(|| error.name()),
+                    ..Ended::new(&names::FRAME_MESSAGE, "message", began)
+                };
+                slow::observe(&ended, &mut Span::none());
+                fail(connection, error);
+            }
         },
     );
 }
@@ -149,8 +159,9 @@ fn span(frame: Command, operation: Operation) -> Span {
 }
 
 /// Adds a draft to the session's lane, behind any that wait for the send hook.
-fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
-    let (Some(Admitted { trace }), Some(live)) = (admit(connection, frame, &draft), &mut connection.live)
+fn enqueue(connection: &mut Connection, frame: Command, began: Instant, draft: Draft) {
+    let (Some(Admitted { trace }), Some(live)) =
+        (admit(connection, frame, began, &draft), &mut connection.live)
     else {
         return;
     };
@@ -168,8 +179,8 @@ fn enqueue(connection: &mut Connection, frame: Command, draft: Draft) {
 }
 
 /// Queues a call to the send hook. Later frames do not wait for it.
-fn moderate(connection: &mut Connection, frame: Command, unmoderated: Box<Unmoderated>) {
-    let admitted = admit(connection, frame, unmoderated.draft());
+fn moderate(connection: &mut Connection, frame: Command, began: Instant, unmoderated: Box<Unmoderated>) {
+    let admitted = admit(connection, frame, began, unmoderated.draft());
     let (Some(Admitted { trace }), Some(live)) = (admitted, &mut connection.live) else {
         return;
     };
@@ -199,7 +210,8 @@ impl Connection {
                     self.edge.runtime.engine.submit(live.id, draft.submission, trace);
                 }
                 Err(error) => {
-                    if let Some(pending) = live.pending.take(key) {
+                    if let Some(mut pending) = live.pending.take(key) {
+                        pending.submitted = Instant::now();
                         outcome::answer(self, pending, error);
                     }
                 }
@@ -215,7 +227,7 @@ struct Admitted {
 }
 
 /// Adds a draft to the pending queue, or rejects it if it does not fit.
-fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<Admitted> {
+fn admit(connection: &mut Connection, frame: Command, began: Instant, draft: &Draft) -> Option<Admitted> {
     let now = connection.now().instant;
     let live = connection.live.as_mut()?;
     let submission = &draft.submission;
@@ -241,9 +253,11 @@ fn admit(connection: &mut Connection, frame: Command, draft: &Draft) -> Option<A
         peer: submission.peer.clone(),
         room: draft.room.clone(),
         bytes: submission.body.len(),
+        began,
         since: now,
         submitted: now,
         span,
+        server_error: None,
     };
     if let Some(mut pending) = live.pending.push(pending) {
         let refusal = no_room(&connection.edge);

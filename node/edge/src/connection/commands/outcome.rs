@@ -111,6 +111,7 @@ fn succeeded(connection: &mut Connection, pending: &Pending) {
 
 pub(super) fn answer(connection: &mut Connection, mut pending: Pending, error: Error) {
     let mut refusal = Refusal::from(error);
+    pending.server_error = refusal.server_error();
     refusal.count_as_message(&connection.edge.runtime.metrics);
     pending.span.fail(refusal.error_type);
     let refusal = match pending.operation {

@@ -73,6 +73,22 @@ attributes! {
         description: "`direct`, `room`, `notice`, `stream`, `system`",
     }
 
+    MESSAGING_MESSAGE_ID = "messaging.message.id" {
+        description: "the message's `id` in the protocol",
+    }
+
+    SLOW_OPERATION = "tim.slow.operation" {
+        description: "set on the root span of a slow or failed request: its kind or operation, such as `message`, `login` or `history`",
+    }
+
+    SLOW_OUTCOME = "tim.slow.outcome" {
+        description: "`recorded`, or `dropped` by the rate limit",
+    }
+
+    WAIT_PLACE = "tim.wait.place" {
+        description: "name of the database or node that a request has waited for",
+    }
+
     MESSAGING_BATCH_MESSAGE_COUNT = "messaging.batch.message_count" {
         description: "messages in the batch",
     }

@@ -38,6 +38,8 @@ spans! {
             MESSAGING_SYSTEM,
             MESSAGING_DESTINATION_TEMPLATE,
             MESSAGING_BODY_SIZE,
+            MESSAGING_MESSAGE_ID,
+            SLOW_OPERATION,
             ERROR_TYPE,
         ],
     }
@@ -52,6 +54,12 @@ spans! {
         kind: "SERVER",
         description: "a login, from its frame to the response; root span",
         attributes: [LOGIN_OUTCOME, ERROR_TYPE],
+    }
+
+    WAIT = "tim.wait CAUSE" {
+        kind: "INTERNAL",
+        description: "a wait of a slow or failed request; child of its root span. CAUSE is `database`, `pool`, `queue`, `cutover`, `send_hook` or `peer`",
+        attributes: [WAIT_PLACE],
     }
 
     HOME_APPEND = "tim.home append" {

@@ -28,6 +28,12 @@ metrics! {
         description: "database searches for a session's undelivered messages",
     }
 
+    SLOW_REQUESTS: Counter = "tim.slow.requests" {
+        unit: "{request}",
+        description: "messages, requests, logins and admin calls that took at least `telemetry.slow_request_millis` or failed with a server error",
+        attributes: [SLOW_OUTCOME],
+    }
+
     LOGIN_DURATION: Histogram = "tim.login.duration" {
         unit: "s",
         description: "login latency, from request frame to response",

@@ -1,0 +1,132 @@
+//! Where the slow messages of one shard have waited. Every message leaves only its time of arrival here.
+
+use crate::databases::Databases;
+use std::collections::HashMap;
+use std::time::Duration;
+use tim_core::id::{ConversationId, DatabaseName, MessageKey, NodeName};
+use tim_core::placement;
+use tim_telemetry::slow;
+use tim_telemetry::waits::{self, Cause, Wait};
+use tokio::task;
+use tokio::time::Instant;
+
+/// A message without a response after this long has lost its sender, or was refused by this home.
+const KEPT: Duration = Duration::from_secs(120);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
+/// Most messages in flight. Further ones get no explanation.
+const MESSAGES_MAX: usize = 65_536;
+
+#[derive(Debug)]
+struct Arrival {
+    at: Instant,
+    /// The first other node that it was sent to.
+    home: Option<NodeName>,
+}
+
+#[derive(Debug)]
+pub(super) struct Delays {
+    arrivals: HashMap<MessageKey, Arrival>,
+    /// When the shard began its current turn.
+    now: Instant,
+    /// When a fence last refused a statement.
+    fenced: Option<Instant>,
+    swept: Instant,
+}
+
+impl Delays {
+    pub(super) fn new() -> Self {
+        let now = Instant::now();
+        Self {
+            arrivals: HashMap::new(),
+            now,
+            fenced: None,
+            swept: now,
+        }
+    }
+
+    pub(super) fn begin_turn(&mut self) {
+        let now = Instant::now();
+        self.now = now;
+        if now.duration_since(self.swept) >= SWEEP_INTERVAL {
+            self.swept = now;
+            self.arrivals
+                .retain(|_, arrival| now.duration_since(arrival.at) < KEPT);
+            self.arrivals.shrink_to(1_024);
+        }
+    }
+
+    pub(super) fn arrived(&mut self, key: MessageKey) {
+        if self.arrivals.len() < MESSAGES_MAX {
+            self.arrivals.entry(key).or_insert(Arrival {
+                at: self.now,
+                home: None,
+            });
+        }
+    }
+
+    pub(super) fn sent(&mut self, key: MessageKey, to: &NodeName) {
+        if let Some(arrival) = self.arrivals.get_mut(&key) {
+            arrival.home.get_or_insert_with(|| to.clone());
+        }
+    }
+
+    pub(super) fn fenced(&mut self) {
+        self.fenced = Some(self.now);
+    }
+
+    /// Files the waits of a message that leaves the shard, if it was slow.
+    pub(super) fn left(&mut self, key: MessageKey, conversation: ConversationId, databases: &Databases) {
+        let Some(Arrival { at, home }) = self.arrivals.remove(&key) else {
+            return;
+        };
+        if !slow::is_worth_explaining(self.now.duration_since(at)) {
+            return;
+        }
+        waits::attach(key.0, || {
+            if let Some(home) = home {
+                return vec![Wait::new(Cause::Peer, home.as_str(), at, self.now)];
+            }
+            // The shard's statements in that database are the message's own, or those that it has queued
+            // behind.
+            let (database, _) = databases.place_slot(placement::slot(&conversation.0));
+            let mut found = waits::of_task(at);
+            found.retain(|wait| wait.place == database.as_str());
+            let has_met_fence = self.fenced.is_some_and(|fenced| fenced >= at);
+            let rest = if has_met_fence {
+                Cause::Cutover
+            } else {
+                Cause::Queue
+            };
+            found.push(Wait::new(rest, database.as_str(), at, self.now));
+            found
+        });
+    }
+}
+
+/// Files the waits of a task under the shard that has spawned it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ForShard {
+    shard: Option<task::Id>,
+    since: Instant,
+}
+
+impl ForShard {
+    /// Call it in the shard's task.
+    pub(super) fn begin() -> Self {
+        Self {
+            shard: task::try_id(),
+            since: Instant::now(),
+        }
+    }
+
+    /// Call it in the spawned task, before the shard learns the result.
+    pub(super) fn end(self, database: &DatabaseName) {
+        if let Some(shard) = self.shard
+            && self.since.elapsed() >= waits::WAIT_MIN
+        {
+            // This covers whatever the more specific waits of the task leave out.
+            waits::note(Cause::Database, database.as_str(), self.since, Instant::now());
+            waits::hand_over(shard);
+        }
+    }
+}

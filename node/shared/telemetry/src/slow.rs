@@ -1,0 +1,291 @@
+//! Records the requests that were slow or have failed, whatever the sampling ratio, within a rate limit.
+//!
+//! Such a request gets a trace with a span for each of its [waits](crate::waits), a log line, and a place in
+//! the node's status. All are built when it ends, so that a fast request costs one comparison.
+
+use crate::names::{self, SpanName};
+use crate::waits::{self, Wait};
+use crate::{Counter, Kind, Span, TraceContext, attribute, counter};
+use opentelemetry::KeyValue;
+use std::cell::OnceCell;
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
+
+/// How many requests are recorded in a second.
+const PER_SECOND_MAX: u32 = 10;
+/// How many requests [`recent`] returns.
+const RECENT_MAX: usize = 20;
+
+/// A request that has just ended.
+#[derive(Debug, Clone, Copy)]
+pub struct Ended {
+    pub name: &'static SpanName,
+    /// The operation, such as the `op` of a request. It is never text from a user.
+    pub detail: &'static str,
+    pub since: Instant,
+    /// The `error.type` if the server has failed, but not if it has refused the request.
+    pub server_error: Option<&'static str>,
+    /// A message's key, and its ID in the protocol.
+    pub message: Option<([u8; 16], i64)>,
+    /// The caller's span.
+    pub parent: Option<TraceContext>,
+}
+
+impl Ended {
+    pub fn new(name: &'static SpanName, detail: &'static str, since: Instant) -> Self {
+        Self {
+            name,
+            detail,
+            since,
+            server_error: None,
+            message: None,
+            parent: None,
+        }
+    }
+}
+
+/// A recorded request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SlowRequest {
+    /// The name of its root span.
+    pub name: &'static str,
+    pub detail: String,
+    /// The time since it ended.
+    pub age: Duration,
+    pub duration: Duration,
+    pub error: Option<&'static str>,
+    /// Empty if the node exports no traces.
+    pub trace_id: String,
+    pub message_id: Option<String>,
+    /// The longest comes first.
+    pub waits: Vec<SlowWait>,
+}
+
+/// A request's total wait for one cause and place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SlowWait {
+    pub cause: &'static str,
+    pub place: String,
+    pub duration: Duration,
+}
+
+struct Recorder {
+    threshold: Duration,
+    count: OnceLock<Counter>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// When the current second of the rate limit began, and how many requests it has had.
+    second: Option<(Instant, u32)>,
+    recent: VecDeque<(Instant, SlowRequest)>,
+}
+
+impl State {
+    fn admit(&mut self, now: Instant) -> bool {
+        let is_current = |(start, _): &(Instant, u32)| now.duration_since(*start) < Duration::from_secs(1);
+        let (start, count) = self.second.filter(is_current).unwrap_or((now, 0));
+        self.second = Some((start, count.saturating_add(1)));
+        count < PER_SECOND_MAX
+    }
+}
+
+static OF_PROCESS: OnceLock<Arc<Recorder>> = OnceLock::new();
+
+thread_local! {
+    /// For one of several nodes in a process.
+    static OF_THREAD: OnceCell<Arc<Recorder>> = const { OnceCell::new() };
+}
+
+fn recorder(threshold: Duration) -> Arc<Recorder> {
+    Arc::new(Recorder {
+        threshold,
+        count: OnceLock::new(),
+        state: Mutex::default(),
+    })
+}
+
+pub(crate) fn start(threshold: Duration) {
+    OF_PROCESS.get_or_init(|| recorder(threshold));
+}
+
+pub(crate) fn start_on_thread(threshold: Duration) {
+    OF_THREAD.with(|own| drop(own.set(recorder(threshold))));
+}
+
+/// Returns `None` if nothing is recorded.
+fn with<T>(work: impl FnOnce(&Recorder) -> T) -> Option<T> {
+    OF_THREAD.with(|own| {
+        let recorder = own.get().or_else(|| OF_PROCESS.get());
+        recorder
+            .filter(|recorder| !recorder.threshold.is_zero())
+            .map(|recorder| work(recorder))
+    })
+}
+
+/// Returns whether a part of a message's way is so long that its waits must be kept for the sender's node.
+pub fn is_worth_explaining(duration: Duration) -> bool {
+    with(|recorder| duration >= recorder.threshold / 4).unwrap_or(false)
+}
+
+/// Returns the latest recorded requests, newest first.
+pub fn recent() -> Vec<SlowRequest> {
+    let list = |recorder: &Recorder| {
+        let state = recorder.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let aged = |(ended, request): &(Instant, SlowRequest)| SlowRequest {
+            age: ended.elapsed(),
+            ..request.clone()
+        };
+        state.recent.iter().map(aged).collect()
+    };
+    with(list).unwrap_or_default()
+}
+
+/// Records a request if it was slow or has failed. Call it in the task that has done the request's work.
+/// `span` is its root span, which is replaced if it was not sampled.
+pub fn observe(ended: &Ended, span: &mut Span) {
+    with(|recorder| {
+        let now = Instant::now();
+        let duration = now.saturating_duration_since(ended.since);
+        let mut waits = match ended.message {
+            Some((key, _)) if duration >= recorder.threshold / 4 => waits::detach(key),
+            _ => Vec::new(),
+        };
+        if duration < recorder.threshold && ended.server_error.is_none() {
+            return;
+        }
+        let state = || recorder.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_admitted = state().admit(now);
+        let outcome = if is_admitted { "recorded" } else { "dropped" };
+        let count = recorder.count.get_or_init(|| counter(&names::SLOW_REQUESTS));
+        count.add(1, &[attribute(&names::SLOW_OUTCOME, outcome)]);
+        if !is_admitted {
+            return;
+        }
+        waits.extend(waits::of_task(ended.since));
+        waits.sort_by_key(|wait| Reverse(wait.duration()));
+        waits.truncate(waits::PER_REQUEST_MAX);
+        let timeline = waits::timeline(&waits, ended.since, now);
+        trace(ended, &timeline, now, span);
+        let request = SlowRequest {
+            name: ended.name.name,
+            detail: ended.detail.to_owned(),
+            age: Duration::ZERO,
+            duration,
+            error: ended.server_error,
+            trace_id: span
+                .context()
+                .map(|context| context.trace_id_text())
+                .unwrap_or_default(),
+            message_id: ended.message.map(|(_, id)| id.to_string()),
+            waits: totals(timeline),
+        };
+        log(&request);
+        let recent = &mut state().recent;
+        recent.push_front((now, request));
+        recent.truncate(RECENT_MAX);
+    });
+}
+
+#[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
+fn trace(ended: &Ended, timeline: &[Wait], now: Instant, span: &mut Span) {
+    let wall = SystemTime::now();
+    let wall_time = |moment: Instant| wall - now.saturating_duration_since(moment);
+    if !span.is_recording() {
+        let start = wall_time(ended.since);
+        *span = match ended.parent {
+            Some(parent) => Span::child_since(ended.name, Kind::Server, Some(parent), start),
+            None => Span::root_since(ended.name, Kind::Server, start),
+        };
+        if let Some(error) = ended.server_error {
+            span.fail(error);
+        }
+    }
+    span.set(attribute(&names::SLOW_OPERATION, ended.detail));
+    if let Some((_, id)) = ended.message {
+        span.set(message_id(id));
+    }
+    for wait in timeline {
+        let mut child = Span::child_since(&names::WAIT, Kind::Internal, span.context(), wall_time(wait.from));
+        child.rename(format!("tim.wait {}", wait.cause.name()));
+        if !wait.place.is_empty() {
+            child.set(attribute(&names::WAIT_PLACE, wait.place.clone()));
+        }
+        child.end_at(wall_time(wait.until));
+    }
+}
+
+/// Returns the attribute by which a message's trace is found.
+pub fn message_id(id: i64) -> KeyValue {
+    attribute(&names::MESSAGING_MESSAGE_ID, id.to_string())
+}
+
+fn totals(timeline: Vec<Wait>) -> Vec<SlowWait> {
+    let mut totals: Vec<SlowWait> = Vec::new();
+    for wait in timeline {
+        let cause = wait.cause.name();
+        let duration = wait.duration();
+        let is_same = |total: &&mut SlowWait| total.cause == cause && total.place == wait.place;
+        match totals.iter_mut().find(is_same) {
+            Some(total) => total.duration += duration,
+            None => totals.push(SlowWait {
+                cause,
+                place: wait.place,
+                duration,
+            }),
+        }
+    }
+    totals.sort_by_key(|total| Reverse(total.duration));
+    totals
+}
+
+fn log(request: &SlowRequest) {
+    let longest = request.waits.first();
+    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    tracing::info!(
+        request = request.name,
+        operation = request.detail,
+        duration_ms = millis(request.duration),
+        error.type = request.error,
+        waited_for = longest.map(|wait| wait.cause),
+        waited_at = longest.map(|wait| wait.place.as_str()),
+        waited_ms = longest.map(|wait| millis(wait.duration)),
+        message_id = request.message_id,
+        trace_id = request.trace_id,
+        "{}",
+        match request.error {
+            Some(_) => "a request has failed",
+            None => "a request was slow",
+        }
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_slow_and_failed_requests_are_recorded() {
+        let hour = Duration::from_secs(3_600);
+        start_on_thread(hour);
+        let mut ended = Ended::new(&names::FRAME_REQUEST, "history", Instant::now());
+        observe(&ended, &mut Span::none());
+        assert_eq!(recent(), []);
+        ended.server_error = Some("unreachable");
+        observe(&ended, &mut Span::none());
+        assert_eq!(recent()[0].error, Some("unreachable"));
+    }
+
+    #[test]
+    fn rate_limit_admits_the_first_requests_of_each_second() {
+        let start = Instant::now();
+        let mut state = State::default();
+        let each_millisecond = (0..60_000).map(|millis| start + Duration::from_millis(millis));
+        let admitted = each_millisecond.filter(|now| state.admit(*now)).count();
+        assert_eq!(admitted, 60 * PER_SECOND_MAX as usize);
+    }
+}
