@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_config::Storage;
@@ -15,6 +15,12 @@ use tim_core::id::DatabaseName;
 use tim_store::{Database, Limits};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
+
+/// The connections that a node's pools share by default. Each database then has less to do, but a burst of
+/// logins would still fill all pools.
+const NODE_CONNECTIONS: u32 = 256;
+/// As for a cluster with many nodes.
+const POOL_SIZE_MIN: u32 = 4;
 
 /// The declared databases and their state.
 #[derive(Debug, Default)]
@@ -24,11 +30,22 @@ pub(super) struct Declared {
     opened: watch::Sender<BTreeSet<DatabaseName>>,
     /// The size of each pool for the current number of nodes; 0 until that is known.
     connections: AtomicU32,
+    /// Whether `storage.connections_max` is set.
+    has_configured_pools: AtomicBool,
+}
+
+/// Returns the largest default size of a pool on a node with this many databases.
+fn pool_share(n_databases: usize) -> u32 {
+    (NODE_CONNECTIONS / n_databases.max(1) as u32).max(POOL_SIZE_MIN)
 }
 
 impl Databases {
     /// Starts to open every database of `storage` that is new. The others stay open until [`Self::close`].
     pub fn declare(self: &Arc<Self>, storage: &Storage) {
+        let is_configured = storage.connections_max != 0;
+        self.declared
+            .has_configured_pools
+            .store(is_configured, Ordering::Relaxed);
         let mut tasks = self.declared.tasks.write();
         for name in &storage.databases {
             // Checked when the configuration was read.
@@ -63,7 +80,13 @@ impl Databases {
     pub(super) fn resize_pool(&self, database: &Database) {
         match self.declared.connections.load(Ordering::Relaxed) {
             0 => {}
-            most => database.limit_connections(most),
+            most if self.declared.has_configured_pools.load(Ordering::Relaxed) => {
+                database.limit_connections(most)
+            }
+            most => {
+                let share = pool_share(self.declared.tasks.read().len());
+                database.limit_connections(most.min(share));
+            }
         }
     }
 
@@ -166,5 +189,17 @@ impl Databases {
             // Its fences may replace a guessed part of the map.
             self.need_map.notify_one();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_pools_of_64_databases_are_no_larger_in_total_than_those_of_16() {
+        let size = |n_databases| pool_share(n_databases).min(Storage::default().connections_per_node(1));
+        assert_eq!([1, 16, 32, 64, 100].map(size), [16, 16, 8, 4, 4]);
+        assert!((1..=64).all(|n_databases| size(n_databases) as usize * n_databases <= 256));
     }
 }
