@@ -106,6 +106,7 @@ impl Call {
     ///
     /// # Errors
     /// The connection failed, or the node is too old for the request. Whether it took effect is unknown.
+    #[tim_macros::boxed]
     pub async fn send(
         self,
         mut node: NodeControlClient<Channel>,
