@@ -251,9 +251,9 @@ pub struct Partitions {
     /// Number of ranges.
     #[serde(default)]
     pub ranges: i32,
-    /// Ranges in the map. Omitted if there are more than 64.
+    /// Ranges in the map. Omitted if there are more than 256.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64))]
+    #[schemars(length(max = super::LAYOUT_RANGES_MAX))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["from".into()]))]
     pub map: Vec<PartitionRange>,
     /// Name of the oldest running TimRepartition.

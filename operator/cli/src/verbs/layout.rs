@@ -35,7 +35,7 @@ pub struct LayoutDocument {
     pub schema_version: u32,
     /// The TimCluster's `spec.partitioning.mode`.
     pub mode: PartitioningMode,
-    /// The partition map. Empty if it has more than 64 ranges, or if no node has reported it.
+    /// The partition map. Empty if it has more than 256 ranges, or if no node has reported it.
     pub map: Vec<Range>,
     /// The TimCluster's `status.balance`. Always present in Balanced mode, and absent otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]

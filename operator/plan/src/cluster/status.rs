@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// Maximum number of ranges listed. Above it, only the count is shown.
-const RANGES_SHOWN_MAX: usize = 64;
+const RANGES_SHOWN_MAX: usize = tim_crds::cluster::LAYOUT_RANGES_MAX;
 /// Maximum number of queued repartitions listed.
 const QUEUED_SHOWN_MAX: usize = 100;
 

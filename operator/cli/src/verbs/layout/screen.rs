@@ -23,7 +23,7 @@ pub(super) fn lines(document: &LayoutDocument, now: Timestamp) -> Vec<String> {
     let mut lines = wrap(&format!("{:?}: {state}", document.mode), WIDTH_MAX);
     lines.push(String::new());
     if document.map.is_empty() {
-        lines.push("The map is not reported yet, or has more than 64 ranges. See tim status.".to_owned());
+        lines.push("The map is not reported yet, or has more than 256 ranges. See tim status.".to_owned());
     } else {
         lines.extend(slots(document).lines());
         lines.push(String::new());
