@@ -216,6 +216,7 @@ spec:
                 description: "PodDisruptionBudget settings."
                 properties:
                   maxUnavailable: {default: 1, description: "Maximum number of nodes unavailable during voluntary disruptions. 0 blocks evictions.", format: int32, maximum: 1000.0, minimum: 0.0, type: integer}
+                  replaceLostPodAfterSeconds: {description: "Replaces a pod on a lost machine (TIM-K123), and its volume, this long after the pod's grace period\nhas ended. That happens only while the control group has a quorum without it, and never to a volume\nwith a SQLite database. If unset, an administrator replaces it. Ignored by `tim up`.", maximum: 604800.0, minimum: 30.0, type: integer}
                 type: object
               drain:
                 default: {connectionsPerSecond: 500, onTimeout: Force, settleSeconds: 5, timeoutSeconds: 300}
@@ -964,7 +965,7 @@ spec:
                     type: array
                   epoch: {default: 0, description: "Highest epoch of any range in the map.", format: int64, type: integer}
                   map:
-                    description: "Ranges in the map. Omitted if there are more than 64."
+                    description: "Ranges in the map. Omitted if there are more than 256."
                     items:
                       description: "A range of the map."
                       properties:
@@ -973,7 +974,7 @@ spec:
                         from: {description: "First slot.", minimum: 0.0, type: integer}
                       required: [database, from]
                       type: object
-                    maxItems: 64
+                    maxItems: 256
                     type: array
                     x-kubernetes-list-map-keys: [from]
                     x-kubernetes-list-type: map

@@ -21,7 +21,8 @@ clusters:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, patch, delete]
-# A claim is deleted only by `kubectl tim replace`, by `whenRetired: Delete`, or if it never had a volume.
+# A claim is deleted only by `kubectl tim replace`, `replaceLostPodAfterSeconds` or `whenRetired: Delete`, or if it
+# never had a volume.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]

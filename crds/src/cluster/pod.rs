@@ -170,6 +170,12 @@ pub struct Disruption {
     #[serde(default = "default_max_unavailable")]
     #[schemars(range(min = 0, max = 1000))]
     pub max_unavailable: i32,
+    /// Replaces a pod on a lost machine (TIM-K123), and its volume, this long after the pod's grace period
+    /// has ended. That happens only while the control group has a quorum without it, and never to a volume
+    /// with a SQLite database. If unset, an administrator replaces it. Ignored by `tim up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 30, max = 604_800))]
+    pub replace_lost_pod_after_seconds: Option<u32>,
 }
 
 fn default_max_unavailable() -> i32 {
@@ -180,6 +186,7 @@ impl Default for Disruption {
     fn default() -> Self {
         Self {
             max_unavailable: default_max_unavailable(),
+            replace_lost_pod_after_seconds: None,
         }
     }
 }

@@ -93,6 +93,12 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             .map(|federation| federation.peers),
         leader: group.leader,
         knows_leader: group.leader || group.leader_raft_id != 0,
+        members: reply
+            .view
+            .into_iter()
+            .flat_map(|view| view.members)
+            .map(|member| member.name)
+            .collect(),
         voters: group.voters,
         applied_index: group.applied_index,
         open_databases: reply

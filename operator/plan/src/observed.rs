@@ -403,6 +403,8 @@ pub struct NodeReport {
     pub leader: bool,
     /// Whether it knows a leader of the control group.
     pub knows_leader: bool,
+    /// Names of the nodes that it knows to be alive.
+    pub members: Vec<String>,
     /// Names of the control group's voters. Empty if it has no control group state.
     pub voters: Vec<String>,
     /// Last applied index of the control group's log. The node with the highest has the most recent voters.

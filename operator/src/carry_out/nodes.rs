@@ -42,7 +42,7 @@ pub(super) async fn delete(
         DeleteReason::NewVolume => ("VolumeReplaced", format!("recreating {node} with a new volume")),
         DeleteReason::Lost => (
             "NodeLost",
-            format!("force-deleting {node}, whose machine was declared lost"),
+            format!("force-deleting {node}, whose machine is lost, to recreate it with a new volume"),
         ),
     };
     context

@@ -1,4 +1,4 @@
-//! Under checked chat: a failed canary, a move to another StorageClass, and a lost machine.
+//! Under checked chat: a failed canary, a move to another StorageClass, and two lost machines.
 
 use anyhow::Context as _;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -22,8 +22,10 @@ async fn full_a_killed_canary_stops_an_update_and_nodes_are_replaced() -> anyhow
         chat.until_all_chat(5).await?;
         change_the_class(sandbox, &cluster).await?;
         chat.until_all_chat(5).await?;
-        lose_a_machine(sandbox, &cluster).await?;
-        chat.until_all_chat(5).await?;
+        for replacer in [Replacer::Administrator, Replacer::Operator] {
+            lose_a_machine(sandbox, &cluster, replacer).await?;
+            chat.until_all_chat(5).await?;
+        }
         eprintln!("nodes replaced: {:?}", chat.end().await?);
         Ok(())
     })
@@ -73,8 +75,15 @@ async fn change_the_class(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Resul
     cluster.until_serving(3).await.map(drop)
 }
 
+/// Who decides to replace the pod of a lost machine.
+#[derive(Clone, Copy)]
+enum Replacer {
+    Administrator,
+    Operator,
+}
+
 /// Suspends the kubelet of a machine that has one pod of the namespace, and kills that pod's process.
-async fn lose_a_machine(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
+async fn lose_a_machine(sandbox: &Sandbox, cluster: &Cluster, replacer: Replacer) -> anyhow::Result<()> {
     let template = "--output=jsonpath={range .items[*]}{.metadata.name} {.spec.nodeName}{'\\n'}{end}";
     let listed = sandbox.kubectl(&["get", "pods", template]).await?;
     let places: Vec<(&str, &str)> = listed.lines().filter_map(|line| line.split_once(' ')).collect();
@@ -104,10 +113,23 @@ async fn lose_a_machine(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<
                 .contains(&format!("{pod} is stuck Terminating on {machine}")),
             "{stalled:?}"
         );
-        let replaced = sandbox
-            .tim(&["replace", pod, "--force", "--yes", NO_TIMEOUT])
-            .await?;
-        anyhow::ensure!(replaced.success, "{replaced:?}");
+        match replacer {
+            Replacer::Administrator => {
+                let replaced = sandbox
+                    .tim(&["replace", pod, "--force", "--yes", NO_TIMEOUT])
+                    .await?;
+                anyhow::ensure!(replaced.success, "{replaced:?}");
+            }
+            Replacer::Operator => {
+                let claims = sandbox.api::<PersistentVolumeClaim>();
+                let name = format!("data-{pod}");
+                let lost = claims.get(&name).await?.metadata.uid;
+                cluster
+                    .patch(json!({"disruption": {"replaceLostPodAfterSeconds": 30}}))
+                    .await?;
+                until_there(&claims, &name, "a new claim", |claim| claim.metadata.uid != lost).await?;
+            }
+        }
         cluster.until_serving(3).await.map(drop)
     }
     .await;

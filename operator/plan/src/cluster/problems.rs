@@ -4,7 +4,11 @@ use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 
-use super::{facts, volumes};
+use super::{
+    facts,
+    replacement::lost::{self, Fate},
+    volumes,
+};
 use crate::{
     action::{Action, SecretKind},
     databases::{DatabaseCause, Usage},
@@ -398,14 +402,22 @@ fn stuck_pods(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>)
         } else {
             "delete pod"
         };
-        let message = format!(
-            "{name} is stuck Terminating on {}; if that machine is down for good, run kubectl {command} {name} --force",
-            pod.machine
-        );
-        problems.push(Problem::stalling(
-            Area::Nodes,
-            Report::new(&kubernetes::POD_STUCK, message),
-        ));
+        let report = |rest: String| {
+            let message = format!("{name} is stuck Terminating on {}; {rest}", pod.machine);
+            Report::new(&kubernetes::POD_STUCK, message)
+        };
+        let advice = format!("if that machine is down for good, run kubectl {command} {name} --force");
+        problems.push(match lost::fate(observed, intent, name) {
+            Fate::Manual => Problem::stalling(Area::Nodes, report(advice)),
+            Fate::Spared(reason) => {
+                let rest = format!("the operator does not replace it, because {reason}; {advice}");
+                Problem::stalling(Area::Nodes, report(rest))
+            }
+            Fate::Replaced(at) => {
+                let rest = format!("the operator replaces it and its volume at {at}");
+                Problem::noted(Area::Nodes, report(rest))
+            }
+        });
     }
 }
 

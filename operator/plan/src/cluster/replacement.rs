@@ -1,5 +1,7 @@
-//! Replaces a node and its volume on request: the node is drained and leaves the control group, its claim and
-//! pod are deleted, and the workload creates both again.
+//! Replaces a node and its volume, on request or after the loss of its machine: the node is drained and
+//! leaves the control group, its claim and pod are deleted, and the workload creates both again.
+
+pub(super) mod lost;
 
 use tim_catalogue::{Report, kubernetes};
 
@@ -34,6 +36,8 @@ pub(super) enum Stage {
     DeletePod,
 }
 
+const SPEC_NOT_APPLIED: Stage = Stage::Waiting("the spec to be applied", "see the Reconciled condition");
+
 /// Returns the replacement in progress. No volume is deleted while `blocked`, because its node might not
 /// start again.
 pub(super) fn assess(
@@ -41,6 +45,19 @@ pub(super) fn assess(
     intent: &Intent,
     blocked: bool,
 ) -> Result<Option<Replacement>, Report> {
+    let requested = requested(observed, intent, blocked);
+    let Some(lost) = lost::due(observed, intent, blocked) else {
+        return requested;
+    };
+    // A request goes first, unless the lost pod keeps it from ending.
+    let can_end = |requested: &Replacement| {
+        !matches!(requested.stage, Stage::Waiting(..))
+            && (requested.request.force || requested.request.node != lost.request.node)
+    };
+    Ok(Some(requested.ok().flatten().filter(can_end).unwrap_or(lost)))
+}
+
+fn requested(observed: &Observed, intent: &Intent, blocked: bool) -> Result<Option<Replacement>, Report> {
     let refuse = |reason: String| Report::new(&kubernetes::REPLACEMENT_REFUSED, reason);
     let request = ReplaceRequest::of(&observed.cluster).transpose();
     let Some(request) = request.map_err(|malformed| refuse(malformed.to_string()))? else {
@@ -84,6 +101,14 @@ fn is_abandoned(observed: &Observed, request: &ReplaceRequest, node: Option<&Nod
     request.force && is_out_of_service(observed, node) && node.is_none_or(|node| node.report.is_none())
 }
 
+/// Returns whether the workload would create a volume and a pod as the spec describes them.
+fn can_recreate(observed: &Observed, blocked: bool) -> bool {
+    let workload = observed.workload.as_ref();
+    !blocked
+        && workload
+            .is_some_and(|workload| !workload.deleting && !volumes::template_is_outdated(observed, workload))
+}
+
 fn next_stage(
     observed: &Observed,
     intent: &Intent,
@@ -91,16 +116,12 @@ fn next_stage(
     request: &ReplaceRequest,
     node: Option<&Node>,
 ) -> Stage {
-    let has_template = observed
-        .workload
-        .as_ref()
-        .is_some_and(|workload| !workload.deleting && !volumes::template_is_outdated(observed, workload));
     let mut others = observed.nodes.iter().filter(|other| other.name != request.node);
     let others_serve = others.all(facts::is_healthy)
         && observed.nodes.len() + usize::from(node.is_none())
             == usize::try_from(intent.replicas).unwrap_or(0);
-    if blocked || !has_template {
-        Stage::Waiting("the spec to be applied", "see the Reconciled condition")
+    if !can_recreate(observed, blocked) {
+        SPEC_NOT_APPLIED
     } else if is_abandoned(observed, request, node) {
         Stage::Abandon
     } else if node.is_some_and(|node| facts::is_being_drained(observed, node)) {

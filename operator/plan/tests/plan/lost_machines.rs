@@ -5,7 +5,7 @@
 use jiff::SignedDuration;
 use serde_json::json;
 use tim_crds::{cluster::ClusterPhase, labels::ANNOTATION_REPLACE};
-use tim_plan::{Action, plan};
+use tim_plan::{Action, Observed, events, observed::Dsn, plan};
 
 use crate::model::{Model, name, planned_condition, running};
 
@@ -46,6 +46,142 @@ fn a_dead_machine_is_reported_and_a_forced_replacement_resumes_the_update() {
     model.request_replacement(1, true);
     model.settle();
     assert_ne!(model.claim(1), claim);
+}
+
+/// Returns a cluster that replaces lost pods after a minute.
+fn self_healing(replicas: i32) -> Model {
+    let mut model = Model::chat();
+    model.edit(|spec| {
+        spec.replicas = replicas;
+        spec.disruption.replace_lost_pod_after_seconds = Some(60);
+    });
+    started(model)
+}
+
+#[test]
+fn a_lost_pod_is_announced_and_replaced_after_the_delay() {
+    let mut model = self_healing(3);
+    let claim = model.claim(1);
+    let due = model.now + SignedDuration::from_mins(1);
+    let before = model.cluster.status.clone().unwrap();
+    lose_machine(&mut model, 1);
+    let announcement = format!(
+        "TIM-K123 chat-1 is stuck Terminating on machine-1; the operator replaces it and its volume at {due}"
+    );
+    assert_eq!(
+        planned_condition(&model.observed(), "Degraded"),
+        format!("True {announcement}")
+    );
+    assert!(stalled(&model).starts_with("False"));
+    let events = events::of_cluster(&before, model.cluster.status.as_ref().unwrap());
+    assert!(
+        events
+            .iter()
+            .any(|event| event.is_warning && event.note == announcement),
+        "{events:?}"
+    );
+    while model.now < due {
+        assert_eq!(model.tick(usize::MAX).actions, []);
+    }
+    // The model fails the test if a voter loses its volume.
+    model.settle();
+    assert_ne!(model.claim(1), claim);
+}
+
+#[test]
+fn lost_pods_are_replaced_only_while_the_others_are_a_quorum() {
+    for (replicas, n_lost) in [(1, 1), (2, 1), (3, 1), (3, 2), (4, 2), (5, 2), (5, 3)] {
+        let mut model = self_healing(replicas);
+        for node in &mut model.nodes[..n_lost] {
+            node.stopped = Some(model.now - SignedDuration::from_mins(1));
+            node.lost = true;
+        }
+        model.run(20);
+        if 2 * n_lost < model.nodes.len() {
+            assert!(model.is_settled(), "{n_lost} of {replicas}: {:#?}", model.log);
+        } else {
+            assert!(
+                stalled(&model).contains("to keep the quorum; if that machine"),
+                "{}",
+                stalled(&model)
+            );
+            assert_eq!(model.voters.len(), model.nodes.len());
+            assert!(!model.log.iter().any(|line| line.contains("Delete")));
+        }
+    }
+}
+
+#[test]
+fn a_lost_pod_is_spared_while_its_replacement_could_do_harm() {
+    let mut model = self_healing(3);
+    lose_machine(&mut model, 1);
+    model.now += SignedDuration::from_mins(1);
+    let replaces = |observed: &Observed| {
+        let actions = plan(observed).actions;
+        actions
+            .iter()
+            .any(|action| matches!(action, Action::RemoveVoter { .. } | Action::DeleteVolume { .. }))
+    };
+    assert!(replaces(&model.observed()));
+    type Change = fn(&mut Observed);
+    let cases: [(Change, &str); 5] = [
+        (
+            |observed| observed.nodes[0].report.as_mut().unwrap().members = vec![name(1)],
+            "still running",
+        ),
+        (
+            |observed| observed.nodes[1].report = observed.nodes[0].report.clone(),
+            "still running",
+        ),
+        (
+            |observed| {
+                observed
+                    .nodes
+                    .iter_mut()
+                    .flat_map(|node| &mut node.report)
+                    .for_each(|report| report.knows_leader = false)
+            },
+            "keep the quorum",
+        ),
+        (
+            |observed| {
+                drop(observed.databases.insert(
+                    "d0".into(),
+                    Dsn::Found {
+                        scheme: "sqlite".into(),
+                    },
+                ))
+            },
+            "holds a SQLite database",
+        ),
+        (|observed| observed.databases.clear(), "the operator replaces it"),
+    ];
+    for (change, reason) in cases {
+        let mut observed = model.observed();
+        change(&mut observed);
+        assert!(!replaces(&observed), "{reason}");
+        let problems = plan(&observed).problems;
+        assert!(
+            problems.iter().any(|report| report.observed().contains(reason)),
+            "{problems:?}"
+        );
+    }
+}
+
+#[test]
+fn a_request_that_waits_for_a_lost_pod_ends_after_that_is_replaced() {
+    for requested in [0, 1] {
+        let mut model = self_healing(3);
+        let claim = model.claim(requested);
+        lose_machine(&mut model, 1);
+        model.request_replacement(requested, false);
+        model.run(50);
+        assert!(
+            model.is_settled() && model.claim(requested) != claim,
+            "{:#?}",
+            model.log
+        );
+    }
 }
 
 #[test]

@@ -84,6 +84,7 @@ fields:
   databases[0].spare: [later, schema]
   databases[0].weight: [-1, schema]
   disruption.maxUnavailable: [-1, schema]
+  disruption.replaceLostPodAfterSeconds: [5, schema]
   drain.connectionsPerSecond: [0, schema]
   drain.onTimeout: [Kill, schema]
   drain.settleSeconds: [-1, schema]

@@ -20,6 +20,9 @@ enum Event {
     /// Switches the canary, the pause and the maintenance window.
     Pace(bool, bool, bool),
     LoseMachine(u8),
+    /// The machine has been lost for almost as long as the spec tolerates from now on.
+    LoseMachineForLong(u8),
+    KeepLostPods,
     Replace(u32, bool),
     /// The operator crashes after this many actions.
     Die(u8),
@@ -39,6 +42,8 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         1 => Just(Event::OrphanWorkload),
         2 => any::<(bool, bool, bool)>().prop_map(|(canary, pause, window)| Event::Pace(canary, pause, window)),
         1 => any::<u8>().prop_map(Event::LoseMachine),
+        2 => any::<u8>().prop_map(Event::LoseMachineForLong),
+        1 => Just(Event::KeepLostPods),
         2 => (0..4_u32, any::<bool>()).prop_map(|(ordinal, force)| Event::Replace(ordinal, force)),
         4 => (0..4_u8).prop_map(Event::Die),
         6 => (1..12_u8).prop_map(Event::Ticks),
@@ -86,6 +91,16 @@ fn happen(model: &mut Model, event: &Event) {
                 node.lost = true;
             });
         }
+        Event::LoseMachineForLong(which) => {
+            model.edit(|spec| spec.disruption.replace_lost_pod_after_seconds = Some(40));
+            let since = model.now - jiff::SignedDuration::from_secs(37);
+            with_node(model, *which, |node| {
+                node.stopped = Some(since);
+                node.terminating = true;
+                node.lost = true;
+            });
+        }
+        Event::KeepLostPods => model.edit(|spec| spec.disruption.replace_lost_pod_after_seconds = None),
         Event::Replace(ordinal, force) => model.request_replacement(*ordinal, *force),
         Event::Die(after) => drop(model.tick(usize::from(*after))),
         Event::Ticks(count) => (0..*count).for_each(|_| drop(model.tick(usize::MAX))),
@@ -114,6 +129,8 @@ proptest! {
         if model.cluster.spec.image.as_deref() == Some(BAD_IMAGE) {
             model.edit(|spec| spec.image = Some("tim:3".into()));
         }
+        // The machines return, and their kubelets confirm the deletions.
+        model.nodes.retain(|node| !(node.lost && node.terminating));
         model.nodes.iter_mut().for_each(|node| node.lost = false);
         let revision = tim_plan::intent::Intent::of(&model.observed()).revision;
         model.annotate(tim_crds::labels::ANNOTATION_PROMOTE, revision);

@@ -302,6 +302,11 @@ impl Model {
     /// then.
     pub(crate) fn tick(&mut self, limit: usize) -> Plan {
         let plan = plan(&self.observed());
+        for action in &plan.actions {
+            if let Action::RemoveVoter { voter, .. } = action {
+                self.check_quorum_without(voter);
+            }
+        }
         for action in plan.actions.iter().take(limit) {
             self.log.push(format!("{} {action:?}", self.now));
             self.carry_out(action);
@@ -561,11 +566,52 @@ impl Model {
         }
     }
 
+    /// Returns the administrator's request to replace the node's present volume.
+    fn request_for(&self, node: &str) -> Option<ReplaceRequest> {
+        let request = ReplaceRequest::of(&self.cluster)?.ok()?;
+        let volume = self.volumes.as_ref()?.get(node)?;
+        (request.node == node && request.claim_uid == volume.uid).then_some(request)
+    }
+
+    /// Returns whether the node's machine has been lost for longer than the spec tolerates.
+    fn is_given_up(&self, node: &str) -> bool {
+        let delay = self.cluster.spec.disruption.replace_lost_pod_after_seconds;
+        let pod = self
+            .nodes
+            .iter()
+            .find(|pod| name(pod.ordinal) == node && pod.terminating);
+        let since = pod.and_then(|pod| pod.stopped);
+        since
+            .zip(delay)
+            .is_some_and(|(since, delay)| self.now.duration_since(since).as_secs() >= delay.into())
+    }
+
+    /// Asserts that the operator gives up a voter by itself only while the others are a quorum. A scale-in
+    /// may ask regardless, because the control group decides, and no volume depends on it.
+    fn check_quorum_without(&self, voter: &str) {
+        let wanted = self.cluster.spec.replicas.cast_unsigned();
+        let scales_in = self.workload.iter().any(|workload| workload.replicas > wanted)
+            || self.nodes.iter().any(|pod| pod.ordinal >= wanted);
+        if scales_in || !self.is_given_up(voter) || self.request_for(voter).is_some() {
+            return;
+        }
+        let serving = self
+            .nodes
+            .iter()
+            .filter(|pod| serves(pod) && self.voters.contains(&name(pod.ordinal)));
+        assert!(
+            2 * serving.count() > self.voters.len(),
+            "{voter} is given up without a quorum\n{}",
+            self.log.join("\n")
+        );
+    }
+
     fn delete_volume(&mut self, node: &str, uid: &str) {
-        let request = ReplaceRequest::of(&self.cluster)
-            .expect("a request")
-            .expect("a valid request");
-        assert_eq!((request.node.as_str(), request.claim_uid.as_str()), (node, uid));
+        let request = self.request_for(node);
+        assert!(
+            request.is_some() || self.is_given_up(node),
+            "nobody has asked to replace {node}"
+        );
         let log = self.log.join("\n");
         let mut pods = self.nodes.iter().filter(|pod| name(pod.ordinal) == node);
         assert!(
@@ -573,11 +619,13 @@ impl Model {
             "{node} loses its volume while it serves\n{log}"
         );
         assert!(
-            request.force || !self.voters.contains(node),
+            request.is_some_and(|request| request.force) || !self.voters.contains(node),
             "{node} loses its volume as a voter\n{log}"
         );
         let volume = self.volumes.as_mut().and_then(|volumes| volumes.get_mut(node));
-        volume.expect("the volume").deleting = true;
+        let volume = volume.expect("the volume");
+        assert_eq!(volume.uid, uid);
+        volume.deleting = true;
     }
 
     /// Removes the claims that are deleted and unused, and creates the missing ones.
