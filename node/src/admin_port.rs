@@ -2,7 +2,7 @@
 
 use crate::drain::DrainRequest;
 use crate::layers::Layers;
-use crate::status::{Status, causes};
+use crate::status::{self, causes};
 use axum::extract::{Query, Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
@@ -27,7 +27,7 @@ pub(crate) struct Probes {
 #[derive(Debug, Serialize)]
 struct Readiness {
     ready: bool,
-    causes: Vec<crate::status::Cause>,
+    causes: Vec<tim_status::Cause>,
 }
 
 /// Query of `POST /drain`.
@@ -117,7 +117,7 @@ async fn ready(State(state): State<Probes>) -> Response {
 
 async fn status(State(state): State<Probes>) -> Response {
     match state.node.get() {
-        Some(node) => Json(Status::of(node)).into_response(),
+        Some(node) => Json(status::collect(node)).into_response(),
         // Before the node is built, only part of the status exists.
         None => (
             StatusCode::SERVICE_UNAVAILABLE,

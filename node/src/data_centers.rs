@@ -1,91 +1,29 @@
 //! The state of the data centres, in the forms that `/status`, the operator and the admin API show.
 
-use serde::Serialize;
+use crate::reason::reason;
 use std::collections::BTreeMap;
 use tim_node_admin::overview::{DataCenterOverview, Diagnosis, PeerOverview};
-use tim_node_runtime::datacenters::{DataCenters, PeerState, PeerStatus, Phase};
+use tim_node_runtime::datacenters::{DataCenters, PeerState, PeerStatus};
 use tim_proto::control::v1 as api;
+use tim_status::{DataCenter, DataCenterPeer};
 
-/// `dataCenter` in `/status`.
-#[derive(Debug, Clone, Serialize, PartialEq)]
-pub(crate) struct Status {
-    name: String,
-    number: u8,
-    phase: &'static str,
-    peers: Vec<Peer>,
-}
-
-/// Another data centre. The backlog covers only the databases for which this node is the gateway.
-#[derive(Debug, Clone, Serialize, PartialEq)]
-#[serde(rename_all = "camelCase")]
-struct Peer {
-    name: String,
-    number: u8,
-    state: &'static str,
-    since_unix_ms: i64,
-    owed: u64,
-    oldest_owed_seconds: u64,
-    files_missing: u64,
-    clock_offset_ms: Option<i64>,
-    cause: Option<Cause>,
-}
-
-#[derive(Debug, Clone, Serialize, PartialEq)]
-struct Cause {
-    code: &'static str,
-    message: String,
-}
-
-pub(crate) fn status(data_centers: &DataCenters) -> Status {
-    let peer = |peer: PeerStatus| Peer {
-        name: peer.name,
-        number: peer.number.0,
-        state: peer.state.name(),
-        since_unix_ms: peer.since_unix_ms,
-        owed: peer.backlog.owed,
-        oldest_owed_seconds: peer.backlog.oldest.as_secs(),
-        files_missing: peer.files_missing,
-        clock_offset_ms: peer.clock_offset_ms,
-        cause: peer.cause.map(|report| Cause {
-            code: report.cause().code,
-            message: report.to_string(),
-        }),
-    };
-    let own = data_centers.own();
-    Status {
-        name: own.name,
-        number: own.number.0,
-        phase: data_centers.phase().name(),
-        peers: data_centers.status().into_iter().map(peer).collect(),
-    }
-}
-
-pub(crate) fn reply(data_centers: &DataCenters) -> api::DataCenterStatus {
-    let peer = |peer: PeerStatus| api::DataCenterPeer {
+pub(crate) fn status(data_centers: &DataCenters) -> DataCenter {
+    let peer = |peer: PeerStatus| DataCenterPeer {
         name: peer.name,
         number: peer.number.0.into(),
-        state: state_number(peer.state),
+        state: peer.state.name().to_owned(),
         since_unix_ms: peer.since_unix_ms,
         owed: peer.backlog.owed,
         oldest_owed_seconds: peer.backlog.oldest.as_secs(),
         files_missing: peer.files_missing,
         clock_offset_ms: peer.clock_offset_ms,
-        cause: peer.cause.map(|report| api::Cause {
-            code: report.cause().code.to_owned(),
-            detail: report.observed().to_owned(),
-        }),
-    };
-    let phase = match data_centers.phase() {
-        Phase::Inactive => api::DataCenterPhase::Inactive,
-        Phase::Joining => api::DataCenterPhase::Joining,
-        Phase::Syncing => api::DataCenterPhase::Syncing,
-        Phase::Active => api::DataCenterPhase::Active,
+        cause: peer.cause.as_ref().map(reason),
     };
     let own = data_centers.own();
-    api::DataCenterStatus {
+    DataCenter {
         name: own.name,
         number: own.number.0.into(),
-        phase: phase.into(),
+        phase: data_centers.phase().name().to_owned(),
         peers: data_centers.status().into_iter().map(peer).collect(),
     }
 }
@@ -148,6 +86,17 @@ fn combine(mut reported: Vec<api::DataCenterPeer>) -> BTreeMap<u32, api::DataCen
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn name_of_each_state_converts_to_its_number() {
+        for state in PeerState::ALL {
+            let peer = DataCenterPeer {
+                state: state.name().to_owned(),
+                ..DataCenterPeer::default()
+            };
+            assert_eq!(api::DataCenterPeer::from(peer).state, state_number(state));
+        }
+    }
 
     #[test]
     fn nodes_are_combined_by_sum_and_worst_value() {

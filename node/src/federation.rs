@@ -1,12 +1,10 @@
-//! Starts the federation, and reports its state to the operator.
+//! Starts the federation.
 
 use crate::layers::Layers;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::AccountIds;
-use tim_node_network::Network;
 use tim_node_runtime::health::{Component, Effect};
-use tim_proto::control::v1::{FederationStatus, PartnerStatus};
 
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -37,27 +35,5 @@ async fn has_address_like_account(node: &Layers) -> bool {
             Err(report) => node.health.raise(Component::Start, Effect::NotReady, report),
         }
         tokio::time::sleep(RETRY).await;
-    }
-}
-
-pub(crate) fn reply(network: &Network) -> FederationStatus {
-    let status = network.status();
-    let partners = status.partners.into_iter().map(|partner| PartnerStatus {
-        id: partner.id,
-        state: partner.state.to_owned(),
-        problem: partner.problem.unwrap_or_default(),
-        addresses: partner.addresses,
-        guests: partner.guests,
-    });
-    FederationStatus {
-        partners: partners.collect(),
-        id: status.id,
-        bootstrap_address: status.bootstrap_address,
-        serves_directory: status.serves_directory,
-        peers: status.peers,
-        hosted: status.hosted,
-        unpublished: status.unpublished,
-        owed: status.owed,
-        oldest_owed_seconds: status.oldest_owed_seconds,
     }
 }

@@ -1,8 +1,8 @@
 //! Gauges that are computed when metrics are collected.
 
 use crate::layers::Layers;
-use crate::repartition::Status;
-use crate::status::{Rewind, resident_bytes};
+use crate::repartition::running_statuses;
+use crate::status::{resident_bytes, rewind};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -10,6 +10,7 @@ use tim_core::feature::FeatureLevel;
 use tim_core::schedule::{Counts, Priority};
 use tim_node_runtime::{clock, jobs};
 use tim_node_service::tenants::CrossingCount;
+use tim_status::Repartition;
 use tim_store::rotation;
 use tim_telemetry::{KeyValue, attribute, names, observe_f64, observe_u64, observe_u64_counter};
 
@@ -348,14 +349,14 @@ fn rewind(node: &Arc<Layers>) {
         &names::DATABASE_CONTINUITY_PROVEN,
         one(node, |node| node.databases.proven_changes()),
     );
-    let epoch = |node: &Layers| Rewind::of(&node.runtime).map_or(0, |rewind| rewind.epoch);
+    let epoch = |node: &Layers| rewind::latest(&node.runtime).map_or(0, |rewind| rewind.epoch);
     observe_u64(&names::REWIND_EPOCH, one(node, epoch));
     fractional(node, &names::REWIND_REPAIR_PROGRESS, |node| {
-        Rewind::of(&node.runtime).map_or(1.0, |rewind| rewind.repair_progress)
+        rewind::latest(&node.runtime).map_or(1.0, |rewind| rewind.repair_progress)
     });
     let open = |node: &Layers| {
         let now_seconds = tim_environment::clock::unix_time().as_secs();
-        u64::from(Rewind::of(&node.runtime).is_some_and(|rewind| rewind.is_open(now_seconds)))
+        u64::from(rewind::latest(&node.runtime).is_some_and(|latest| rewind::is_open(&latest, now_seconds)))
     };
     observe_u64(&names::REWIND_OPEN, one(node, open));
     let lost = |node: &Layers| node.databases.lost_count().unwrap_or(0);
@@ -369,11 +370,11 @@ const COPY_PHASES: [u64; 2] = [1, 2];
 
 /// Concurrent repartitions have different sources.
 fn copied_rows(node: &Layers) -> Readings {
-    let running = Status::running(&node.control, &node.repartitions);
+    let running = running_statuses(&node.control, &node.repartitions);
     let copying = running
         .into_iter()
         .filter(|status| COPY_PHASES.contains(&status.phase_number));
-    let reading = |status: Status| {
+    let reading = |status: Repartition| {
         let source = attribute(&names::DATABASE_SOURCE, status.source_database);
         (status.rows_copied, vec![source])
     };
@@ -385,9 +386,9 @@ fn repartition(node: &Arc<Layers>) {
     observe_u64(&names::REPARTITION_COPY_ROWS, move || {
         weak.upgrade().map_or_else(Vec::new, |node| copied_rows(&node))
     });
-    let running = |metric, read: fn(Status) -> u64, combine: fn(u64, u64) -> u64| {
+    let running = |metric, read: fn(Repartition) -> u64, combine: fn(u64, u64) -> u64| {
         let value = move |node: &Layers| {
-            let running = Status::running(&node.control, &node.repartitions);
+            let running = running_statuses(&node.control, &node.repartitions);
             running.into_iter().map(read).reduce(combine).unwrap_or(0)
         };
         observe_u64(metric, one(node, value));

@@ -30,6 +30,7 @@ mod overview;
 mod peer_services;
 mod process;
 mod reachability;
+mod reason;
 mod rebalance;
 mod recorded_settings;
 mod reload;

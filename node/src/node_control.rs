@@ -6,7 +6,7 @@ mod repartitions;
 
 use crate::drain::DrainRequest;
 use crate::layers::Layers;
-use crate::status::{Rewind, Status as NodeStatus};
+use crate::status;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, command_line, node as node_causes};
@@ -44,15 +44,6 @@ fn rewind_reply(refusal: Option<Refused>) -> Response<api::RewindReply> {
     })
 }
 
-fn node_state(word: &str) -> api::NodeState {
-    match word {
-        "serving" => api::NodeState::Serving,
-        "draining" => api::NodeState::Draining,
-        "left" => api::NodeState::Left,
-        _ => api::NodeState::Joining,
-    }
-}
-
 impl Control {
     fn drain_progress(&self) -> api::DrainProgress {
         let progress = self.0.drain.progress();
@@ -68,119 +59,20 @@ impl Control {
     }
 
     fn status_reply(&self) -> api::StatusReply {
-        let status = NodeStatus::of(&self.0);
-        let causes = status.causes.iter().map(api_cause).collect();
-        let members = status.view.members.iter().map(|member| api::Member {
-            name: member.name.clone(),
-            zone: member.zone.clone(),
-            boot_generation: member.boot_generation,
-            state: node_state(member.state).into(),
-            peer_address: member.peer_address.clone(),
-        });
-        let ranges = status.partitions.ranges.iter().map(|range| api::Range {
-            from: range.from,
-            database: range.database.clone(),
-            epoch: range.epoch,
-        });
-        let certificates = status.certificates.iter().map(|certificate| api::Certificate {
-            purpose: certificate.purpose.clone(),
-            not_after_unix_seconds: certificate.not_after_unix_seconds,
-            subject_uri: certificate.subject_uri.clone(),
-        });
-        api::StatusReply {
-            state: node_state(status.state).into(),
-            causes,
-            boot_generation: status.boot_generation,
-            uptime_seconds: status.uptime_seconds,
-            view: Some(api::View {
-                hash: self.0.view.load().hash().0,
-                members: members.collect(),
-            }),
-            n_sessions: status.sessions,
-            messages_per_second: status.messages_per_second,
-            ack_p99_milliseconds: status.ack_p99_milliseconds,
-            n_messages_stored: status.messages_stored,
-            n_messages_failed: status.messages_failed,
-            n_logins: status.logins,
-            n_logins_failed: status.logins_failed,
-            n_requests: status.requests,
-            n_requests_failed: status.requests_failed,
-            map: Some(api::PartitionMap {
-                version: status.partitions.version,
-                ranges: ranges.collect(),
-            }),
-            control_group: Some(control_group(&status.control)),
-            databases: status.databases.iter().map(api_database).collect(),
-            drain: status.drain.is_some().then(|| self.drain_progress()),
-            certificates: certificates.collect(),
-            security: Some(status.security.reply()),
-            repartition: status
-                .repartition
-                .as_ref()
-                .and_then(|running| repartitions::find(&self.0, &running.operation_id)),
+        let status = status::collect(&self.0);
+        let describe = |running: &tim_status::Repartition| repartitions::find(&self.0, &running.operation_id);
+        let mut reply = api::StatusReply {
+            repartition: status.repartition.as_ref().and_then(describe),
             concurrent_repartitions: status
                 .concurrent_repartitions
                 .iter()
-                .filter_map(|running| repartitions::find(&self.0, &running.operation_id))
+                .filter_map(describe)
                 .collect(),
-            resident_bytes: status.resident_bytes,
-            config_hash: status.config_hash.clone(),
-            protocol_version_min: status.feature_level.active,
-            protocol_version_max: status.feature_level.supported,
-            feature_level_hold: status.feature_level.hold.unwrap_or(0),
-            data_center: self.0.data_centers.as_deref().map(crate::data_centers::reply),
-            federation: self.0.service.network.as_deref().map(crate::federation::reply),
-            storage_key: Some(status.storage_key.into()),
-            rewind: status.rewind.map(Rewind::reply),
-            missing_ranges_from: status.partitions.missing_from,
-            inputs: status.inputs.into_iter().map(Into::into).collect(),
-            capacity: status.capacity.into_iter().map(Into::into).collect(),
-            jobs: status.jobs.into_iter().map(Into::into).collect(),
-            failing_tasks: status.failing_tasks.into_iter().map(Into::into).collect(),
-            rebalance: status.rebalance.map(Into::into),
-            zone: status.zone.clone(),
-            node: status.node,
-            cluster_id: status.cluster_id,
-            version: status.version,
-        }
-    }
-}
-
-fn control_group(shown: &crate::status::Control) -> api::ControlGroup {
-    api::ControlGroup {
-        leader_raft_id: shown.leader_raft_id,
-        leader_node: shown.leader.clone().unwrap_or_default(),
-        term: shown.term,
-        leader: shown.is_leader,
-        voter: shown.is_voter,
-        raft_id: shown.raft_id_number,
-        voters: shown.voters.clone(),
-        applied_index: shown.applied_index,
-        learners: shown.learners.clone(),
-        last_log_index: shown.last_log_index,
-    }
-}
-
-fn api_database(database: &crate::status::Database) -> api::Database {
-    api::Database {
-        name: database.name.clone(),
-        kind: database.kind.clone(),
-        reachable: database.reachable,
-        cause: database.cause.as_ref().map(api_cause),
-        ranges_from: database.ranges_from.clone(),
-        size_bytes: database.size_bytes,
-        commit_p99_milliseconds: database.commit_p99_milliseconds,
-        schema: database.schema,
-        n_messages: database.messages,
-        standbys_unknown: database.standbys_unknown,
-        shares_disk_with: database.shares_disk_with.clone(),
-    }
-}
-
-fn api_cause(shown: &crate::status::Cause) -> api::Cause {
-    api::Cause {
-        code: shown.code.clone(),
-        detail: shown.observed.clone(),
+            ..status.into()
+        };
+        // This is the view by which the node routes. `/status` has that of gossip, which changes earlier.
+        reply.view.get_or_insert_default().hash = self.0.view.load().hash().0;
+        reply
     }
 }
 
@@ -227,7 +119,7 @@ impl NodeControl for Control {
         if wanted.is_empty() || self.0.drain.progress().drain_id == wanted {
             self.0.drain.undrain().await;
         }
-        let state = node_state(NodeStatus::of(&self.0).state).into();
+        let state = tim_status::node_state(status::state(&self.0)).into();
         Ok(Response::new(api::UndrainReply { state }))
     }
 

@@ -1,8 +1,7 @@
 //! Collects the cluster overview for the admin API, and serves this node's part of it to peers.
 
 use crate::layers::Layers;
-use crate::status::{self, Status};
-use crate::{data_centers, reachability, repartition, traffic};
+use crate::{data_centers, reachability, repartition, status, traffic};
 use futures::future::{BoxFuture, join_all};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -125,14 +124,14 @@ pub(crate) fn protections(config: &NodeConfig) -> Vec<u32> {
 }
 
 fn own_summary(node: &Layers) -> NodeSummaryReply {
-    let status = Status::of(node);
+    let status = status::collect(node);
     let problems = status.causes.into_iter().map(|cause| NodeProblem {
         code: cause.code,
         detail: cause.observed,
     });
-    let data_center = node.data_centers.as_deref().map(data_centers::reply);
+    let peers = status.data_center.unwrap_or_default().peers;
     NodeSummaryReply {
-        data_centers: data_center.unwrap_or_default().peers,
+        data_centers: peers.into_iter().map(Into::into).collect(),
         version: status.version,
         ready: status.ready,
         n_sessions: status.sessions,
@@ -140,7 +139,7 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
         problems: problems.collect(),
         protections: protections(&node.config),
         capacity: status.capacity.into_iter().map(Into::into).collect(),
-        rewind: status.rewind.map(status::Rewind::reply),
+        rewind: status.rewind.map(Into::into),
     }
 }
 
@@ -229,7 +228,7 @@ async fn collect(node: &Layers) -> ClusterOverview {
     };
     let data_center = node.data_centers.as_deref();
 
-    let status = Status::of(node);
+    let status = status::collect(node);
     let ranges = &status.partitions.ranges;
     let ends = ranges.iter().skip(1).map(|range| range.from).chain([SLOT_COUNT]);
     let partitions = ranges.iter().zip(ends).map(|(range, until)| PartitionOverview {
@@ -331,10 +330,10 @@ fn latest_repartition(node: &Layers) -> Option<RepartitionOverview> {
     let view = Arc::clone(&node.control.view().borrow());
     let all = view.state.repartitions.values();
     let latest = all.max_by_key(|held| (!held.progress.phase.is_final(), held.started))?;
-    let status = repartition::Status::of(&node.control, &node.repartitions, latest);
+    let status = repartition::status_of(&node.control, &node.repartitions, latest);
     let seconds_until = |deadline: i64| u64::try_from((deadline - clock::wall_ms()) / 1_000).unwrap_or(0);
     Some(RepartitionOverview {
-        cause: status.cause().map(|report| Diagnosis {
+        cause: repartition::cause_of(&status).map(|report| Diagnosis {
             code: report.cause().code.to_owned(),
             detail: report.observed().to_owned(),
             remedy: Some(report.cause().remedy),

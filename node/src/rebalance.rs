@@ -70,7 +70,8 @@ impl Rebalancing {
             self.machine.lock().request(clock::now());
             self.requested.notify_one();
         }
-        self.progress().map(Into::into)
+        self.progress()
+            .map(|progress| tim_status::Rebalance::from(progress).into())
     }
 
     /// Passes a request to the coordinator.

@@ -4,11 +4,10 @@ mod coordinator;
 mod file;
 
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tim_core::id::DatabaseName;
 use tim_node_runtime::databases::Databases;
-use tim_proto::control::v1::StorageKeyStatus;
+use tim_status::StorageKey;
 use tim_store::keys::KeyTag;
 use tim_store::rotation::{self, KeyState};
 
@@ -22,28 +21,19 @@ pub(crate) struct Rotation {
     activity: Mutex<String>,
 }
 
-/// The fields of [`StorageKeyStatus`].
-#[derive(Debug, Clone, Serialize, PartialEq)]
-pub(crate) struct Status {
-    loaded: u32,
-    active: u32,
-    completed: u32,
-    activity: String,
-}
-
 impl Rotation {
     /// Returns the tag of the last key in the file. Its generation is 0 while the file is unusable.
     pub(crate) fn newest_key(&self) -> KeyTag {
         KeyTag(self.newest_key.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn status(&self, databases: &Databases) -> Status {
+    pub(crate) fn status(&self, databases: &Databases) -> StorageKey {
         let states = states(databases);
         let lowest = |field: fn(KeyState) -> u32| {
             let generations = states.iter().map(|(_, state)| state.map_or(0, field));
             generations.min().unwrap_or(0)
         };
-        Status {
+        StorageKey {
             loaded: rotation::key_count(databases.store()),
             active: lowest(|state| state.active),
             completed: lowest(|state| state.completed),
@@ -59,15 +49,4 @@ pub(crate) fn states(databases: &Databases) -> Vec<(DatabaseName, Option<KeyStat
         (name, database.and_then(|database| rotation::key_state(&database)))
     });
     states.collect()
-}
-
-impl From<Status> for StorageKeyStatus {
-    fn from(status: Status) -> Self {
-        Self {
-            loaded: status.loaded,
-            active: status.active,
-            completed: status.completed,
-            activity: status.activity,
-        }
-    }
 }

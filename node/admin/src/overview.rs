@@ -211,9 +211,9 @@ pub struct RepartitionOverview {
     /// Operation ID.
     pub id: String,
     /// `split`, `move` or `merge`.
-    pub operation: &'static str,
+    pub operation: String,
     /// The phase as in `/status`, such as `copying`, `readyToCutOver` or `succeeded`.
-    pub phase: &'static str,
+    pub phase: String,
     /// False once the repartition has finished. An open rollback window counts as running.
     pub running: bool,
     /// Whether an administrator has paused it.

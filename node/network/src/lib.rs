@@ -32,8 +32,6 @@ pub use hosts::{ANNOUNCED_MAX, HostChange, Hosts};
 pub use identity::{Identity, Remote};
 pub use links::open_channel;
 pub use network::{Listening, Network};
-pub use partners::PartnerStatus;
-pub use status::Status;
 pub use stream::LinkStream;
 pub use tim_peer::invitation::{Invitation, Via};
 

@@ -6,7 +6,6 @@ use crate::links::{CONNECT_TIMEOUT, records};
 use crate::{Error, Network};
 use futures::FutureExt as _;
 use futures::future::join_all;
-use serde::Serialize;
 use standing::Standing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,6 +17,7 @@ use tim_federation::ClusterId;
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::periodic::Periodic;
 use tim_proto::federation::v1::{PartnershipReply, PartnershipRequest};
+use tim_status::Partner;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Code;
@@ -26,21 +26,6 @@ use tonic::Code;
 const BACKOFF: Backoff = Backoff::from_millis(250, 15_000);
 /// A shorter problem is not reported, because two partners rarely start or reload at the same moment.
 pub(crate) const GRACE: Duration = Duration::from_secs(10);
-
-/// An item of `federation.partners` in `/status`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PartnerStatus {
-    pub id: String,
-    pub state: &'static str,
-    /// The cause and the remedy.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub problem: Option<String>,
-    /// This cluster's addresses at the partner.
-    pub addresses: u64,
-    /// The partner's addresses here.
-    pub guests: u64,
-}
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -155,12 +140,12 @@ impl Network {
         problem.or_else(|| standing.ignored_limit().filter(|_| has_limit))
     }
 
-    pub(crate) fn partner_statuses(&self) -> Vec<PartnerStatus> {
+    pub(crate) fn partner_statuses(&self) -> Vec<Partner> {
         let status = |(id, partner): &(ClusterId, FederationPartner)| {
             let standing = self.standing(*id);
-            PartnerStatus {
+            Partner {
                 id: id.to_string(),
-                state: standing.state().name(),
+                state: standing.state().name().to_owned(),
                 problem: self.problem(&standing, partner),
                 addresses: standing.offer.map_or(0, |offer| offer.addresses.into()),
                 guests: standing.guests,

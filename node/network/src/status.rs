@@ -1,42 +1,11 @@
 //! The federation's status and metrics.
 
-use crate::{Network, PartnerStatus};
-use serde::Serialize;
+use crate::Network;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_federation::ClusterId;
+use tim_status::Federation;
 use tim_telemetry::{attribute, names, observe_u64, observe_u64_counter};
-
-/// `federation` in `/status`. Only the directory node knows `peers`, `hosted` and most of `unpublished`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Status {
-    pub id: String,
-    /// Empty until the cluster has a record.
-    pub bootstrap_address: String,
-    /// The public signing key that this node uses, once the key has been rotated.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub signing_key: Option<String>,
-    /// The public root key that has certified it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub root_key: Option<String>,
-    pub serves_directory: bool,
-    pub peers: u64,
-    pub hosted: u64,
-    pub unpublished: u64,
-    /// This node's share of the backlog.
-    pub owed: u64,
-    pub oldest_owed_seconds: u64,
-    /// Whether a peer has connected to the advertised border. Only the directory node knows it, once a peer
-    /// has tried.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reachable: Option<bool>,
-    /// The address of the relay that the cluster advertises.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub relay: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub partners: Vec<PartnerStatus>,
-}
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Stats {
@@ -67,7 +36,7 @@ impl Network {
         figures.oldest_owed = oldest;
     }
 
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> Federation {
         let figures = *self.figures.lock();
         let directory = self.directory.status().unwrap_or_default();
         let unscanned = figures
@@ -75,7 +44,7 @@ impl Network {
             .map_or(0, |scanned| figures.hosted.saturating_sub(scanned).max(1));
         let record = self.own_record();
         let certificate = self.identity.key_certificate();
-        Status {
+        Federation {
             id: self.id().to_string(),
             bootstrap_address: record
                 .map_or_else(String::new, |own| bootstrap_address(&own.directory, own.cluster)),

@@ -2,14 +2,13 @@
 
 use crate::log_limit::LogLimit;
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::storage::DISK_FULL;
 use tim_core::id::DatabaseName;
-use tim_proto::control::v1::JobStatus;
+use tim_status::Job as Status;
 use tim_store::RowMeter;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -153,20 +152,6 @@ impl Progress {
     }
 }
 
-/// The fields of [`JobStatus`].
-#[derive(Debug, Clone, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct Status {
-    pub name: &'static str,
-    pub database: String,
-    pub pending: u64,
-    pub age_seconds: u64,
-    pub percent: Option<u32>,
-    pub skipped: u64,
-    pub overdue: bool,
-    pub problem: String,
-}
-
 /// Lets a test observe one kind of job, and interrupt it between two batches.
 pub trait Probe: std::fmt::Debug + Send + Sync {
     fn kind(&self) -> Kind;
@@ -240,7 +225,7 @@ impl Registry {
             let entry = entries
                 .entry((run.kind, run.database.clone()))
                 .or_insert_with(|| Status {
-                    name: run.kind.name(),
+                    name: run.kind.name().to_owned(),
                     database: run.database.to_string(),
                     pending: 0,
                     age_seconds: run.age().as_secs(),
@@ -256,20 +241,5 @@ impl Registry {
             }
         }
         entries.into_values().collect()
-    }
-}
-
-impl From<Status> for JobStatus {
-    fn from(status: Status) -> Self {
-        Self {
-            name: status.name.to_owned(),
-            database: status.database,
-            n_pending: status.pending,
-            age_seconds: status.age_seconds,
-            percent: status.percent,
-            n_skipped: status.skipped,
-            overdue: status.overdue,
-            problem: status.problem,
-        }
     }
 }

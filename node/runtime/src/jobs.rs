@@ -8,10 +8,11 @@ mod items;
 mod run;
 mod schedule;
 
-pub use crate::job_status::{Kind, Probe, Status};
+pub use crate::job_status::{Kind, Probe};
 pub use items::may_concern_one_item;
 pub use run::Run;
 pub use schedule::{Schedule, repeat};
+pub use tim_status::Job as Status;
 
 use crate::Runtime;
 use crate::datacenters::Member;

@@ -2,7 +2,7 @@
 
 use super::cause;
 use crate::layers::Layers;
-use crate::repartition::{self, Operation, Request, Status};
+use crate::repartition::{self, Operation, Request};
 use std::sync::Arc;
 use tim_catalogue::{Report, repartition as causes};
 use tim_core::control::Repartition;
@@ -151,7 +151,7 @@ fn describe_hold(hold: Hold) -> api::RepartitionHold {
 /// Returns a repartition with its current measurements. The caller must not hold a borrow of the control
 /// group's view.
 fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
-    let status = Status::of(&node.control, &node.repartitions, held);
+    let status = repartition::status_of(&node.control, &node.repartitions, held);
     let progress = &held.progress;
     let settings = &held.settings;
     let operation = match progress.plan.kind {
@@ -169,7 +169,7 @@ fn describe(node: &Layers, held: &Repartition) -> api::Repartition {
         .as_ref()
         .map(|map| map.range_of(progress.plan.from));
     api::Repartition {
-        cause: status.cause().as_ref().map(cause),
+        cause: repartition::cause_of(&status).as_ref().map(cause),
         operation_id: status.operation_id,
         operation: operation.into(),
         phase: phase(&progress.phase).into(),

@@ -1,27 +1,20 @@
 //! Describes the rebalancer's state for administrators.
 
-use serde::{Serialize, Serializer};
+use crate::reason::reason;
 use tim_catalogue::Report;
 use tim_catalogue::node::{REBALANCE_STALLED, REBALANCE_WAITS};
 use tim_core::id::NodeName;
 use tim_core::rebalance::{Obstacle, Rebalancer, Stall, State};
 use tim_core::time::Moment;
-use tim_proto::control::v1 as api;
+use tim_status::Rebalance;
 
-#[derive(Debug, Clone, Serialize, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Progress {
     pub(crate) state: &'static str,
     /// Sessions that the current or last run has closed.
     pub(crate) moved: u64,
     /// Why it waits or has stalled.
-    #[serde(serialize_with = "code_and_message")]
     pub(crate) cause: Option<Report>,
-}
-
-fn code_and_message<S: Serializer>(cause: &Option<Report>, serializer: S) -> Result<S::Ok, S::Error> {
-    let json =
-        |report: &Report| serde_json::json!({"code": report.cause().code, "message": report.to_string()});
-    cause.as_ref().map(json).serialize(serializer)
 }
 
 impl Progress {
@@ -65,15 +58,12 @@ fn stalled(cause: Stall, moved: u64, backoff_ms: u64) -> Report {
     )
 }
 
-impl From<Progress> for api::RebalanceStatus {
+impl From<Progress> for Rebalance {
     fn from(progress: Progress) -> Self {
         Self {
             state: progress.state.to_owned(),
-            n_moved: progress.moved,
-            cause: progress.cause.map(|report| api::Cause {
-                code: report.cause().code.to_owned(),
-                detail: report.observed().to_owned(),
-            }),
+            moved: progress.moved,
+            cause: progress.cause.as_ref().map(reason),
         }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) use driver::{Driver, drive};
 pub(crate) use measurements::Recorders;
 pub(crate) use planning::{Operation, Request};
 pub(crate) use requests::{cancel, estimate, start, update};
-pub(crate) use status::Status;
+pub(crate) use status::{cause_of, running_statuses, status_of};
 
 use tim_core::control::Repartition;
 use tim_core::repartition::Config;

@@ -4,7 +4,6 @@ use super::limits;
 use super::measurements::{Measurements, Recorders};
 use super::planning::kind_name;
 use super::steps::pause_exceeded;
-use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, repartition as causes};
@@ -12,143 +11,101 @@ use tim_cluster::control::ControlGroup;
 use tim_core::control::Repartition;
 use tim_core::repartition::{Ending, Phase, Progress};
 use tim_node_runtime::clock;
+use tim_status::Repartition as Status;
 
 /// The value of the phase metric while a repartition is paused or its copy is held. The alerts on a stalled
 /// phase ignore it.
 const PAUSED: u64 = 15;
 
-/// The `repartition` object of `/status`.
-#[derive(Debug, Clone, Serialize, PartialEq)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Status {
-    pub(crate) operation_id: String,
-    /// `split`, `move`, `merge` or `divide`.
-    pub(crate) operation: &'static str,
-    pub(crate) phase: &'static str,
-    /// The value of the metric `tim.repartition.phase`.
-    #[serde(skip)]
-    pub(crate) phase_number: u64,
-    pub(crate) paused: bool,
-    pub(crate) from: u32,
-    pub(crate) until: u32,
-    pub(crate) source_database: String,
-    pub(crate) target_database: String,
-    /// Progress over all phases.
-    pub(crate) percent: u32,
-    pub(crate) rows_copied: u64,
-    /// 0 until the copy begins.
-    pub(crate) rows_estimated: u64,
-    pub(crate) rows_verified: u64,
-    /// Recent copy rate; 0 unless rows are being copied.
-    pub(crate) rows_per_second: u64,
-    /// 0 means unlimited.
-    pub(crate) rows_per_second_limit: u64,
-    /// Estimated time until the copy is complete.
-    pub(crate) eta_seconds: Option<u64>,
-    pub(crate) changes_pending: u64,
-    /// How fast `changes_pending` has recently changed; negative while it falls.
-    pub(crate) backlog_growth_per_second: Option<i64>,
-    pub(crate) mismatches: u32,
-    pub(crate) write_pause_ms: u64,
-    pub(crate) rollback_deadline_unix_ms: Option<i64>,
-    /// Why it failed or is delayed, starting with the error code if there is one.
-    pub(crate) waits_for: Option<String>,
-    pub(crate) coordinator: Option<String>,
-    pub(crate) term: u64,
-    pub(crate) cancelling: bool,
+/// Returns the status of each running repartition, oldest first.
+pub(crate) fn running_statuses(control: &ControlGroup, recorders: &Recorders) -> Vec<Status> {
+    let view = Arc::clone(&control.view().borrow());
+    let running = view.state.running().into_iter();
+    running.map(|held| status_of(control, recorders, held)).collect()
 }
 
-impl Status {
-    /// Returns the status of each running repartition, oldest first.
-    pub(crate) fn running(control: &ControlGroup, recorders: &Recorders) -> Vec<Self> {
-        let view = Arc::clone(&control.view().borrow());
-        let running = view.state.running().into_iter();
-        running.map(|held| Self::of(control, recorders, held)).collect()
-    }
+/// Returns the status of `held`. On a node other than the coordinator, measurements are up to a second
+/// old.
+pub(crate) fn status_of(control: &ControlGroup, recorders: &Recorders, held: &Repartition) -> Status {
+    let group = Arc::clone(&control.status().borrow());
+    let own = recorders.get(&held.progress.plan.operation);
+    let own = own.filter(|own| group.is_leader && own.term == group.term);
+    let measured = own.or_else(|| Measurements::replicated(&control.view().borrow().state, held));
+    let coordinator = group.leader.as_ref().map(|(_, name)| name.as_str().to_owned());
+    describe(held, measured, coordinator)
+}
 
-    /// Returns the status of `held`. On a node other than the coordinator, measurements are up to a second
-    /// old.
-    pub(crate) fn of(control: &ControlGroup, recorders: &Recorders, held: &Repartition) -> Self {
-        let group = Arc::clone(&control.status().borrow());
-        let own = recorders.get(&held.progress.plan.operation);
-        let own = own.filter(|own| group.is_leader && own.term == group.term);
-        let measured = own.or_else(|| Measurements::replicated(&control.view().borrow().state, held));
-        let coordinator = group.leader.as_ref().map(|(_, name)| name.as_str().to_owned());
-        Self::new(held, measured, coordinator)
-    }
-
-    fn new(held: &Repartition, measured: Option<Measurements>, coordinator: Option<String>) -> Self {
-        let progress = &held.progress;
-        let plan = &held.progress.plan;
-        let statistics = &progress.statistics;
-        let measured = measured
-            .filter(|_| !progress.phase.is_final())
-            .unwrap_or_default();
-        // A former coordinator's row counts are still valid, but its rate and its failure are not.
-        let is_current = coordinator.is_some() && measured.term == held.term;
-        let failure = measured.failure.filter(|_| is_current);
-        let rows_copied = progress.rows_copied.max(measured.rows_copied);
-        let rows_estimated = statistics
-            .rows_estimated
-            .max(measured.rows_estimated)
-            .max(rows_copied);
-        let is_suspended = held.is_paused() || held.is_held(clock::wall_ms());
-        let is_copying = progress.phase == Phase::Copying && is_current && !is_suspended && failure.is_none();
-        let limit = held.settings.rows_per_second;
-        // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its
-        // wait.
-        let (rate, rows_awaited) = match limit {
-            0 => (measured.rows_per_second, 0),
-            _ => (measured.rows_per_second.min(limit), measured.chunk_rows),
-        };
-        let expected_rate = [rate, limit].into_iter().filter(|rate| *rate > 0).min();
-        let (phase, phase_number) = phase_name(&progress.phase);
-        Self {
-            operation_id: plan.operation.0.clone(),
-            operation: kind_name(plan.kind),
-            phase,
-            phase_number: if is_suspended { PAUSED } else { phase_number },
-            paused: held.is_paused(),
-            from: plan.from.0,
-            until: plan.until.0,
-            source_database: plan.source.as_str().to_owned(),
-            target_database: plan.target.as_str().to_owned(),
-            percent: percent(
-                &progress.phase,
-                rows_copied,
-                rows_estimated,
-                measured.rows_verified,
-            ),
+fn describe(held: &Repartition, measured: Option<Measurements>, coordinator: Option<String>) -> Status {
+    let progress = &held.progress;
+    let plan = &held.progress.plan;
+    let statistics = &progress.statistics;
+    let measured = measured
+        .filter(|_| !progress.phase.is_final())
+        .unwrap_or_default();
+    // A former coordinator's row counts are still valid, but its rate and its failure are not.
+    let is_current = coordinator.is_some() && measured.term == held.term;
+    let failure = measured.failure.filter(|_| is_current);
+    let rows_copied = progress.rows_copied.max(measured.rows_copied);
+    let rows_estimated = statistics
+        .rows_estimated
+        .max(measured.rows_estimated)
+        .max(rows_copied);
+    let is_suspended = held.is_paused() || held.is_held(clock::wall_ms());
+    let is_copying = progress.phase == Phase::Copying && is_current && !is_suspended && failure.is_none();
+    let limit = held.settings.rows_per_second;
+    // A throttle waits after each chunk. The measurements have the last chunk's rows, but not yet its
+    // wait.
+    let (rate, rows_awaited) = match limit {
+        0 => (measured.rows_per_second, 0),
+        _ => (measured.rows_per_second.min(limit), measured.chunk_rows),
+    };
+    let expected_rate = [rate, limit].into_iter().filter(|rate| *rate > 0).min();
+    let (phase, phase_number) = phase_name(&progress.phase);
+    Status {
+        operation_id: plan.operation.0.clone(),
+        operation: kind_name(plan.kind).to_owned(),
+        phase: phase.to_owned(),
+        phase_number: if is_suspended { PAUSED } else { phase_number },
+        paused: held.is_paused(),
+        from: plan.from.0,
+        until: plan.until.0,
+        source_database: plan.source.as_str().to_owned(),
+        target_database: plan.target.as_str().to_owned(),
+        percent: percent(
+            &progress.phase,
             rows_copied,
             rows_estimated,
-            rows_verified: match progress.phase {
-                Phase::Verifying => measured.rows_verified,
-                _ => statistics.rows_verified,
-            },
-            rows_per_second: if is_copying { rate } else { 0 },
-            rows_per_second_limit: limit,
-            eta_seconds: expected_rate
-                .filter(|_| is_copying && rows_estimated > 0)
-                .map(|rate| (rows_estimated - rows_copied + rows_awaited).div_ceil(rate)),
-            changes_pending: measured.changes_pending,
-            backlog_growth_per_second: measured.backlog_growth_per_second.filter(|_| is_current),
-            mismatches: progress.mismatches,
-            write_pause_ms: statistics.write_pause_ms,
-            rollback_deadline_unix_ms: progress.rollback_deadline_ms(&held.settings),
-            waits_for: reason(held, failure),
-            coordinator,
-            term: held.term.0,
-            cancelling: held.cancel,
-        }
+            measured.rows_verified,
+        ),
+        rows_copied,
+        rows_estimated,
+        rows_verified: match progress.phase {
+            Phase::Verifying => measured.rows_verified,
+            _ => statistics.rows_verified,
+        },
+        rows_per_second: if is_copying { rate } else { 0 },
+        rows_per_second_limit: limit,
+        eta_seconds: expected_rate
+            .filter(|_| is_copying && rows_estimated > 0)
+            .map(|rate| (rows_estimated - rows_copied + rows_awaited).div_ceil(rate)),
+        changes_pending: measured.changes_pending,
+        backlog_growth_per_second: measured.backlog_growth_per_second.filter(|_| is_current),
+        mismatches: progress.mismatches,
+        write_pause_ms: statistics.write_pause_ms,
+        rollback_deadline_unix_ms: progress.rollback_deadline_ms(&held.settings),
+        waits_for: reason(held, failure),
+        coordinator,
+        term: held.term.0,
+        cancelling: held.cancel,
     }
+}
 
-    /// Returns why the repartition failed or is delayed, with its remedy.
-    pub(crate) fn cause(&self) -> Option<Report> {
-        let reason = self.waits_for.as_deref()?;
-        let coded = reason.split_once(' ');
-        let coded = coded.and_then(|(code, rest)| Some(Report::new(tim_catalogue::find(code)?, rest)));
-        Some(coded.unwrap_or_else(|| Report::new(&causes::STEP_REFUSED, reason)))
-    }
+/// Returns why the repartition failed or is delayed, with its remedy.
+pub(crate) fn cause_of(status: &Status) -> Option<Report> {
+    let reason = status.waits_for.as_deref()?;
+    let coded = reason.split_once(' ');
+    let coded = coded.and_then(|(code, rest)| Some(Report::new(tim_catalogue::find(code)?, rest)));
+    Some(coded.unwrap_or_else(|| Report::new(&causes::STEP_REFUSED, reason)))
 }
 
 /// Returns the most important reason for a failure or delay. `failure` is that of the last step.
@@ -231,7 +188,7 @@ mod tests {
             ..Measurements::default()
         };
         change(&mut held, &mut measured);
-        Status::new(&held, Some(measured), Some("chat-0".to_owned()))
+        describe(&held, Some(measured), Some("chat-0".to_owned()))
     }
 
     #[test]

@@ -155,6 +155,7 @@ mod operation {
     mod shared_disks;
     mod slow_requests;
     mod standbys;
+    mod status;
     mod telemetry;
     mod three_nodes;
     mod unflushed_moves;

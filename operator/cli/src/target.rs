@@ -3,7 +3,6 @@
 //! An unknown name, directory or context is an error that lists the known ones. It never falls back to a
 //! default.
 
-mod admin_status;
 pub mod forward;
 mod kubernetes;
 mod local;

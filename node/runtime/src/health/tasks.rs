@@ -2,10 +2,10 @@
 //! the cluster's verdict.
 
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_status::FailingTask;
 use tim_telemetry::{Counter, attribute, counter, names};
 use tokio::time::Instant;
 use tracing::{Span, field};
@@ -13,29 +13,6 @@ use tracing::{Span, field};
 /// A failure is lasting once the steps have failed for this long. A failover or a short rollout ends sooner.
 const LASTING: Duration = Duration::from_mins(1);
 const WARNING_INTERVAL: Duration = Duration::from_mins(10);
-
-/// The fields of [`tim_proto::control::v1::FailingTask`].
-#[derive(Debug, Clone, Serialize, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct FailingTask {
-    pub name: &'static str,
-    pub subject: String,
-    pub failing_seconds: u64,
-    pub last_success_seconds: Option<u64>,
-    pub problem: String,
-}
-
-impl From<FailingTask> for tim_proto::control::v1::FailingTask {
-    fn from(task: FailingTask) -> Self {
-        Self {
-            name: task.name.to_owned(),
-            subject: task.subject,
-            failing_seconds: task.failing_seconds,
-            last_success_seconds: task.last_success_seconds,
-            problem: task.problem,
-        }
-    }
-}
 
 #[derive(Debug)]
 struct Failure {
@@ -52,7 +29,7 @@ impl Tasks {
     pub fn failing(&self) -> Vec<FailingTask> {
         let failures = self.0.lock();
         let tasks = failures.iter().map(|((name, subject), failure)| FailingTask {
-            name,
+            name: (*name).to_owned(),
             subject: subject.clone(),
             failing_seconds: failure.since.elapsed().as_secs(),
             last_success_seconds: failure.last_success.map(|at| at.elapsed().as_secs()),

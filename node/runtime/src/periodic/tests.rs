@@ -98,7 +98,7 @@ async fn lasting_failure_is_listed_until_the_task_succeeds_loses_its_duty_or_end
     is_broken.store(true, Ordering::Relaxed);
     assert_eq!(after(60).await, []);
     let failing = after(10).await.remove(0);
-    assert_eq!((failing.name, failing.subject.as_str()), ("poll", "d0"));
+    assert_eq!((failing.name.as_str(), failing.subject.as_str()), ("poll", "d0"));
     assert_eq!(
         (failing.failing_seconds, failing.last_success_seconds),
         (65, Some(75))

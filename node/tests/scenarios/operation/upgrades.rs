@@ -317,7 +317,9 @@ async fn rolling_upgrade_under_load(release: Release) {
     cluster.write_configs();
     start(&mut cluster, &[Build::Released(release); 3]).await;
     repartition::await_control_group(&cluster).await;
-    assert_eq!(cluster.status(0).await["featureLevel"]["active"], release.level);
+    // The CLI reads the page of a released node in this way.
+    let status: tim_status::Status = serde_json::from_value(cluster.status(0).await).unwrap();
+    assert_eq!(u64::from(status.feature_level.active), u64::from(release.level));
     let mut traffic = Box::pin(Traffic::begin(&cluster, staff)).await;
     traffic.more().await;
 

@@ -7,7 +7,6 @@ mod volumes;
 
 pub use listener::ForwardedListener;
 
-use super::admin_status::AdminStatus;
 use super::local::{condition_observation, repartition_observations, update_step};
 use super::pods::{is_ready, runs_for, selector};
 use super::{ClusterKeys, Request, Target};
@@ -311,8 +310,8 @@ impl KubernetesTarget {
             self.namespace
         );
         let request = hyper::Request::get(path).body(Vec::new()).ok()?;
-        let answer = tokio::time::timeout(limit, self.client.request::<AdminStatus>(request)).await;
-        answer.ok()?.ok().map(AdminStatus::reply)
+        let answer = tokio::time::timeout(limit, self.client.request::<tim_status::Status>(request)).await;
+        answer.ok()?.ok().map(Into::into)
     }
 }
 
