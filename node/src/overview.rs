@@ -14,11 +14,12 @@ use tim_core::id::NodeName;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_admin::overview::{
     ClusterOverview, DatabaseOverview, Diagnosis, NodeOverview, NodeSummary, OverviewSource,
-    PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview, Traffic,
+    PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview, SlowRequestOverview,
+    SlowWaitOverview, Traffic,
 };
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
-use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindStatus};
+use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindStatus, SlowRequest};
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{
     DatabaseUseReply, DatabaseUseRequest, Dependency, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
@@ -140,6 +141,7 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
         protections: protections(&node.config),
         capacity: status.capacity.into_iter().map(Into::into).collect(),
         rewind: status.rewind.map(Into::into),
+        slow_requests: status.slow_requests.into_iter().map(Into::into).collect(),
     }
 }
 
@@ -313,9 +315,28 @@ async fn node_overview(
             messages_per_second: reply.messages_per_second,
             problems: reply.problems.into_iter().map(diagnose).collect(),
             capacity: reply.capacity.into_iter().map(advise).collect(),
+            slow_requests: reply.slow_requests.into_iter().map(slow_request).collect(),
         }),
     };
     (overview, reply.unwrap_or_default())
+}
+
+fn slow_request(request: SlowRequest) -> SlowRequestOverview {
+    let waits = request.waits.into_iter().map(|wait| SlowWaitOverview {
+        cause: wait.cause,
+        place: wait.place,
+        duration_milliseconds: wait.duration_milliseconds,
+    });
+    SlowRequestOverview {
+        name: request.name,
+        detail: request.detail,
+        age_seconds: request.age_seconds,
+        duration_milliseconds: request.duration_milliseconds,
+        error: request.error,
+        trace_id: request.trace_id,
+        message_id: request.message_id,
+        waits: waits.collect(),
+    }
 }
 
 #[tim_macros::boxed]

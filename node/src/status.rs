@@ -4,6 +4,7 @@ mod capacity;
 mod inputs;
 pub(crate) mod rewind;
 mod security;
+mod slow_requests;
 
 use crate::layers::Layers;
 use crate::{data_centers, repartition};
@@ -124,6 +125,7 @@ pub(crate) fn collect(node: &Layers) -> Status {
         security: Some(security::advice(&node.config)),
         jobs: node.jobs.status(),
         failing_tasks: node.health.tasks.failing(),
+        slow_requests: slow_requests::recent(),
         drain: drain_status(node),
         rebalance: node.rebalancing.progress().map(Into::into),
         repartition: repartitions.next(),

@@ -58,6 +58,16 @@ test.describe("one node", () => {
       overview.nodes[0].summary?.problems.push({ code: "TIM-S103", detail: markup, remedy: markup });
       const cause = { code: "TIM-S100", detail: markup, remedy: markup };
       overview.nodes[0].summary?.capacity?.push(cause);
+      overview.nodes[0].summary?.slowRequests?.unshift({
+        name: "tim.frame message",
+        detail: markup,
+        ageSeconds: 0,
+        durationMilliseconds: 2040,
+        error: "timeout",
+        traceId: "4bf92f3577b34da6a3ce929d0e0e4736",
+        messageId: "77",
+        waits: [{ cause: "database", place: "d0", durationMilliseconds: 2000 }],
+      });
       overview.rewind = { epoch: 7, closed: false, cause };
       const moves = [{ from: 0, until: 256, source: markup, target: "d0", bytes: 1 }];
       overview.balance = {
@@ -69,8 +79,9 @@ test.describe("one node", () => {
       await route.fulfill({ json: overview });
     });
     await signIn(tab, cluster);
-    for (const place of ["#updated", "#nodes", "#databases", "#problems", "#capacity", "#rewind"])
+    for (const place of ["#updated", "#nodes", "#databases", "#problems", "#capacity", "#rewind", "#slow"])
       await tab.shows(place, markup);
+    await tab.shows("#slow", /2,040 ms timeout.*database \(d0\) 2,000 ms.*Trace 4bf92f.*Message 77/s);
     await expect(tab.at("img, #rewind button")).toHaveCount(0);
 
     await press(tab, "Sign out");

@@ -59,7 +59,20 @@ export interface ClusterNode {
     messagesPerSecond: number;
     problems: Diagnosis[];
     capacity?: Diagnosis[];
+    /** Missing on nodes before 0.8.0. */
+    slowRequests?: SlowRequest[];
   } | null;
+}
+
+export interface SlowRequest {
+  name: string;
+  detail: string;
+  ageSeconds: number;
+  durationMilliseconds: number;
+  error: string | null;
+  traceId: string;
+  messageId: string | null;
+  waits: { cause: string; place: string; durationMilliseconds: number }[];
 }
 
 export interface Diagnosis {

@@ -1,6 +1,6 @@
 // Renders the cluster overview.
 
-/** @import { Balance, Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Repartition, Rewind } from "./types.d.ts" */
+/** @import { Balance, Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Repartition, Rewind, SlowRequest } from "./types.d.ts" */
 import { action } from "./dialogs.js";
 import { actions, badge, byId, element, fact, update } from "./dom.js";
 import { duration, integer, MISSING, percent, rate, size, words } from "./format.js";
@@ -8,6 +8,7 @@ import { duration, integer, MISSING, percent, rate, size, words } from "./format
 const SLOT_COUNT = 1 << 20;
 /** The number of `.colour-N` classes in style.css. */
 const COLOURS = 6;
+const SLOW_REQUESTS_MAX = 10;
 
 /** @param {{ from: number, until: number }} range */
 const slots = ({ from, until }) => `${from}–${until - 1}`;
@@ -212,6 +213,38 @@ function dataCenterItem({ name, state, owed, cause }) {
   return element("li", "", element("strong", "", name), " ", status, backlog, ...(cause ? explain(cause) : []));
 }
 
+/** @type {(name: string, detail: string) => string} */
+const qualified = (name, detail) => (detail ? `${name} (${detail})` : name);
+
+/** @param {SlowRequest & { node: string }} request */
+function slowRequestItem({ node, name, detail, ageSeconds, durationMilliseconds, error, traceId, messageId, waits }) {
+  // Whole minutes, because a changed item is replaced, which clears a selected trace ID.
+  const age = ageSeconds < 60 ? "in the last minute" : `${integer(Math.floor(ageSeconds / 60))} min ago`;
+  const causes = waits.map((wait) => `${qualified(wait.cause, wait.place)} ${integer(wait.durationMilliseconds)} ms`);
+  const ids = [traceId && `Trace ${traceId}`, messageId && `Message ${messageId}`].filter(Boolean);
+  return element(
+    "li",
+    "",
+    element("strong", "", node),
+    ` ${qualified(name, detail)}, ${age}: ${integer(durationMilliseconds)} ms `,
+    ...(error ? [badge(error, "bad")] : []),
+    ...(causes.length > 0 ? [element("small", "", `Waited for ${causes.join(", ")}`)] : []),
+    ...(ids.length > 0 ? [element("small", "", ids.join(" · "))] : []),
+  );
+}
+
+/**
+ * Lists the newest slow and failed requests of all nodes.
+ * @param {ClusterNode[]} nodes
+ */
+function slowRequests(nodes) {
+  const requests = nodes.flatMap(({ name, summary }) =>
+    (summary?.slowRequests ?? []).map((request) => ({ ...request, node: name })),
+  );
+  requests.sort((a, b) => a.ageSeconds - b.ageSeconds);
+  return requests.slice(0, SLOW_REQUESTS_MAX).map(slowRequestItem);
+}
+
 /** @param {Diagnosis[]} advice */
 const items = (advice = []) => advice.map((one) => element("li", "", ...explain(one)));
 
@@ -231,6 +264,7 @@ export function render(cluster) {
   const databases = cluster.databases.map((database) => databaseRow(cluster, database));
   updateCard("problems", problems(nodes, "problems"));
   updateCard("capacity", problems(nodes, "capacity"));
+  updateCard("slow", slowRequests(nodes));
   updateCard("advice", items(cluster.advice));
   updateCard("latent", items(cluster.adviceIfExposed));
   updateCard("rewind", cluster.rewind ? [rewindCard(cluster.rewind)] : []);

@@ -158,6 +158,42 @@ pub struct NodeSummary {
     pub problems: Vec<Diagnosis>,
     /// The limits that have refused clients, or are lower than configured.
     pub capacity: Vec<Diagnosis>,
+    /// The latest slow and failed requests, newest first.
+    pub slow_requests: Vec<SlowRequestOverview>,
+}
+
+/// A request that was slow or has failed.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SlowRequestOverview {
+    /// The name of its span.
+    pub name: String,
+    /// Its command, operation or route. May be empty.
+    pub detail: String,
+    /// Time since it ended.
+    pub age_seconds: u64,
+    /// How long it took.
+    pub duration_milliseconds: u64,
+    /// The kind of error; null if it succeeded.
+    pub error: Option<String>,
+    /// Its trace ID. Empty if the node exports no traces.
+    pub trace_id: String,
+    /// The ID of its message, if it has one.
+    pub message_id: Option<String>,
+    /// Where its time went, longest first.
+    pub waits: Vec<SlowWaitOverview>,
+}
+
+/// A part of a request's time.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SlowWaitOverview {
+    /// What the request waited for, such as `database`, `pool`, `queue`, `cutover`, `peer` or `send_hook`.
+    pub cause: String,
+    /// The name of the database or node. May be empty.
+    pub place: String,
+    /// How long it waited.
+    pub duration_milliseconds: u64,
 }
 
 /// An ongoing error or warning.

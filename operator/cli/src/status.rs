@@ -14,6 +14,7 @@ pub mod observation;
 pub mod rewind;
 pub mod room;
 pub mod screen;
+pub mod slow_requests;
 pub mod tasks;
 pub mod verdict;
 

@@ -106,6 +106,46 @@ pub struct StatusReply {
     /// Those that run beside `repartition`.
     #[prost(message, repeated, tag = "93")]
     pub concurrent_repartitions: ::prost::alloc::vec::Vec<Repartition>,
+    /// The latest slow and failed requests, newest first. Empty before 0.8.0.
+    #[prost(message, repeated, tag = "100")]
+    pub slow_requests: ::prost::alloc::vec::Vec<SlowRequest>,
+}
+/// A request that was slow or has failed. It does not affect health.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SlowRequest {
+    /// The name of its span.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Its command, operation or route. May be empty.
+    #[prost(string, tag = "2")]
+    pub detail: ::prost::alloc::string::String,
+    /// The time since it ended.
+    #[prost(uint64, tag = "3")]
+    pub age_seconds: u64,
+    #[prost(uint64, tag = "4")]
+    pub duration_milliseconds: u64,
+    /// The kind of error. Absent if it succeeded.
+    #[prost(string, optional, tag = "5")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Empty if the node exports no traces.
+    #[prost(string, tag = "6")]
+    pub trace_id: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "7")]
+    pub message_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// Where its time went, longest first.
+    #[prost(message, repeated, tag = "8")]
+    pub waits: ::prost::alloc::vec::Vec<SlowWait>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SlowWait {
+    /// Such as `database`, `pool`, `queue`, `cutover`, `peer` or `send_hook`.
+    #[prost(string, tag = "1")]
+    pub cause: ::prost::alloc::string::String,
+    /// The name of the database or node. May be empty.
+    #[prost(string, tag = "2")]
+    pub place: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub duration_milliseconds: u64,
 }
 /// A periodic task whose steps have all failed for at least a minute. It does not affect health.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

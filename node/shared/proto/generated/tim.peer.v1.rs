@@ -4951,6 +4951,9 @@ pub struct NodeSummaryReply {
     pub capacity: ::prost::alloc::vec::Vec<super::super::control::v1::Advice>,
     #[prost(message, optional, tag = "9")]
     pub rewind: ::core::option::Option<super::super::control::v1::RewindStatus>,
+    /// As in the node's status. Empty before 0.8.0.
+    #[prost(message, repeated, tag = "10")]
+    pub slow_requests: ::prost::alloc::vec::Vec<super::super::control::v1::SlowRequest>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeProblem {

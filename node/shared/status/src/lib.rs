@@ -14,6 +14,7 @@ mod data_center;
 mod federation;
 mod problems;
 mod process;
+mod slow_requests;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ pub use data_center::{DataCenter, DataCenterPeer};
 pub use federation::{Federation, Partner};
 pub use problems::{Advice, Cause, Input, Reason, Security};
 pub use process::{Addresses, Certificate, Drain, FailingTask, Job};
+pub use slow_requests::{SlowRequest, SlowWait};
 pub use storage::{Database, Partitions, Range, Repartition, Rewind, RewoundDatabase, StorageKey};
 
 use serde::{Deserialize, Serialize};
@@ -102,6 +104,8 @@ pub struct Status {
     pub jobs: Vec<Job>,
     /// The periodic tasks that have failed for at least a minute.
     pub failing_tasks: Vec<FailingTask>,
+    /// The latest slow and failed requests, newest first. They do not affect health.
+    pub slow_requests: Vec<SlowRequest>,
     /// The drain in progress, if any.
     pub drain: Option<Drain>,
     /// Null unless this node coordinates session rebalancing.
@@ -159,6 +163,7 @@ impl From<Status> for api::StatusReply {
             security: status.security.map(Into::into),
             jobs: convert_all(status.jobs),
             failing_tasks: convert_all(status.failing_tasks),
+            slow_requests: convert_all(status.slow_requests),
             drain: status.drain.map(Into::into),
             rebalance: status.rebalance.map(Into::into),
             repartition: None,

@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
+use crate::support::administered::Administered;
 use crate::support::{TestCluster, Wait, operator};
+use std::time::Duration;
 use tim_proto::control::v1::{DrainRequest, StatusReply, StatusRequest};
 
 /// Removes what changes between two readings.
@@ -10,6 +12,7 @@ fn lasting(reply: StatusReply) -> StatusReply {
     StatusReply {
         uptime_seconds: 0,
         resident_bytes: 0,
+        slow_requests: Vec::new(),
         ..reply
     }
 }
@@ -38,4 +41,56 @@ async fn status_page_converts_to_the_grpc_response() {
         }
         assert!(wait.continues(), "the status keeps changing");
     }
+}
+
+#[tim_macros::scenario]
+async fn slow_message_is_listed_by_every_interface() {
+    let it = Administered::start(2, "").await;
+    let cluster = &it.cluster;
+    let (alice, bob) = cluster.friends("alice", "bob").await;
+    let mut senders = [cluster.login(0, "alice").await, cluster.login(1, "bob").await];
+    let mut n_listed = 0;
+    // Only the message whose home is the other node is slow.
+    for (node, to) in [(0, &bob), (1, &alice)] {
+        let [before, slow, after] = ["before", "slow", "after"].map(|text| format!("{text} {node}"));
+        senders[node].send_text(to, &before).await;
+        cluster.pause(1 - node);
+        let resume = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            cluster.resume(1 - node);
+        };
+        let (sent, ()) = tokio::join!(senders[node].send_text(to, &slow), resume);
+        senders[node].send_text(to, &after).await;
+        let id = sent.id.unwrap().to_string();
+        let page = cluster.status(node).await;
+        let mut requests = page["slowRequests"].as_array().unwrap().iter();
+        let Some(request) = requests.find(|request| request["messageId"] == id) else {
+            continue;
+        };
+        n_listed += 1;
+        assert_eq!(request["waits"][0]["cause"], "peer");
+        assert!(
+            request["durationMilliseconds"].as_u64().unwrap() >= 900,
+            "{request}"
+        );
+        assert_eq!(page["ready"], true);
+
+        let mut control = operator::connect(cluster, node).await;
+        let reply = control.status(StatusRequest {}).await.unwrap().into_inner();
+        assert!(
+            reply
+                .slow_requests
+                .iter()
+                .any(|request| request.message_id() == id)
+        );
+
+        let (_, overview) = it.get(1 - node, "/cluster").await;
+        let mut shown = overview["nodes"][node]["summary"]["slowRequests"]
+            .as_array()
+            .unwrap()
+            .iter();
+        let shown = shown.find(|shown| shown["messageId"] == id).unwrap();
+        assert_eq!(shown["waits"], request["waits"]);
+    }
+    assert_eq!(n_listed, 1);
 }

@@ -9,6 +9,7 @@ use super::managed::ManagedDatabaseRow;
 use super::observation::{NodeObservation, Observation};
 use super::rewind::{self, RewindRow};
 use super::room;
+use super::slow_requests::{self, SlowRequestRow};
 use super::tasks::{self, FailingTaskRow};
 use super::verdict::{self, Assessment};
 use jiff::Timestamp;
@@ -80,6 +81,8 @@ pub struct StatusDocument {
     pub jobs: Vec<JobRow>,
     /// Periodic tasks that have failed for at least a minute. They do not affect the verdict.
     pub failing_tasks: Vec<FailingTaskRow>,
+    /// Slow and failed requests of the last 15 minutes, newest first. They do not affect the verdict.
+    pub slow_requests: Vec<SlowRequestRow>,
     /// The databases of `spec.managedDatabases`, oldest first.
     pub managed_databases: Vec<ManagedDatabaseRow>,
     /// Conditions of the `TimCluster` resource.
@@ -280,6 +283,7 @@ impl StatusDocument {
             capacity: capacity::rows(observation),
             jobs: jobs::rows(observation),
             failing_tasks: tasks::rows(observation),
+            slow_requests: slow_requests::rows(observation),
             managed_databases: observation.managed_databases.clone(),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }

@@ -41,6 +41,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(super::capacity::lines(&status.capacity));
     lines.extend(super::jobs::lines(&status.jobs));
     lines.extend(super::tasks::lines(&status.failing_tasks));
+    lines.extend(super::slow_requests::lines(&status.slow_requests, detail.verbose));
     if detail.verbose || status.verdict == Verdict::Unknown && !status.conditions.is_empty() {
         lines.extend(conditions(status));
     }

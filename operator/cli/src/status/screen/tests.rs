@@ -63,6 +63,7 @@ fn document() -> StatusDocument {
         capacity: Vec::new(),
         jobs: Vec::new(),
         failing_tasks: Vec::new(),
+        slow_requests: Vec::new(),
         managed_databases: Vec::new(),
         room_to_lose_a_node: false,
         no_room_because: Some("needs 3 serving".into()),
