@@ -5,7 +5,6 @@ use super::limits;
 use super::measurements::{Measurements, Recorder};
 use super::steps::Steps;
 use std::collections::VecDeque;
-use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
@@ -18,7 +17,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::health::HealthRegistry;
 use tim_node_runtime::periodic::Periodic;
-use tim_telemetry::{OperationTrace, RepeatSampler};
+use tim_telemetry::OperationTrace;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -76,7 +75,6 @@ impl Coordination {
         let mut coordinator = Coordinator::new(config);
         let mut tasks = JoinSet::new();
         let trace = OperationTrace::of(&operation.0);
-        let mut sampler = RepeatSampler::default();
         let mut events = VecDeque::from([Event::Lead {
             term,
             progress: known.progress.clone(),
@@ -90,19 +88,16 @@ impl Coordination {
                     if effect == Effect::Stop {
                         return;
                     }
-                    let phase = coordinator
-                        .progress()
-                        .map(|progress| discriminant(&progress.phase));
-                    let is_sampled = match &effect {
-                        Effect::Run { step, .. } => sampler.sample((phase, discriminant(step))),
-                        _ => false,
-                    };
                     let coordination = self.clone();
                     let steps = Arc::clone(&steps);
                     let operation = operation.clone();
                     let work = async move { coordination.perform(effect, &steps, operation, term).await };
-                    tasks.spawn(trace.scope(is_sampled, work));
+                    // The scope gives the logs their trace ID. `Spans` samples the steps.
+                    tasks.spawn(trace.scope(false, work));
                 }
+            }
+            if let Some(progress) = coordinator.progress() {
+                steps.spans.lock().follow(progress, settings);
             }
             steps.release_unused_space();
             let wait = coordinator.deadline().map_or(SLEEP_MAX, |deadline| {

@@ -19,6 +19,7 @@ mod preflight;
 mod requests;
 mod rewind;
 mod space;
+mod spans;
 mod standbys;
 mod status;
 mod steps;

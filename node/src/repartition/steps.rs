@@ -4,6 +4,7 @@ use super::durable::DurableWait;
 use super::measurements::{Rate, Recorder};
 use super::pacing::{DrainTime, Pacing};
 use super::space::TargetSpace;
+use super::spans::Spans;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub(super) struct Steps {
     max_pause: Duration,
     failures: Counter,
     state: Mutex<State>,
+    pub(super) spans: Mutex<Spans>,
     durable: tokio::sync::Mutex<DurableWait>,
     space: tokio::sync::Mutex<TargetSpace>,
 }
@@ -67,6 +69,7 @@ impl Steps {
             max_pause,
             failures: counter(&names::REPARTITION_STEP_FAILURES),
             state: Mutex::default(),
+            spans: Mutex::default(),
             durable: tokio::sync::Mutex::default(),
             space: tokio::sync::Mutex::default(),
         }
@@ -104,6 +107,8 @@ impl Steps {
                 Err(StepError::Retry(timed_out(plan, step)))
             }
         };
+        let elapsed = started.elapsed();
+        self.spans.lock().step_ended(plan, step, elapsed, &result);
         match &result {
             Ok(done) => {
                 self.succeeded(plan, step, done);

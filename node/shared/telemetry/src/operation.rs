@@ -12,7 +12,7 @@ use opentelemetry_sdk::trace::{IdGenerator, RandomIdGenerator};
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 const FNV_OFFSET: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
 const FNV_PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;
@@ -70,6 +70,14 @@ impl OperationTrace {
         span
     }
 
+    /// Starts a child of the root span that began `elapsed` ago. `step` replaces `STEP` in its declared name.
+    #[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
+    pub fn step(self, name: &SpanName, step: &str, elapsed: Duration) -> Span {
+        let mut span = Span::child_since(name, Kind::Internal, Some(self.0), SystemTime::now() - elapsed);
+        span.rename(name.name.replace("STEP", step));
+        span
+    }
+
     /// Makes the `tracing` spans of `work` children of the root span. They are dropped unless `is_sampled`.
     pub fn scope<F: Future>(self, is_sampled: bool, work: F) -> impl Future<Output = F::Output> {
         let parent = SpanContext::new(
@@ -81,6 +89,22 @@ impl OperationTrace {
         );
         work.with_context(Context::new().with_remote_span_context(parent))
     }
+}
+
+/// Makes `trace` the [current one](current_trace) while `work` runs, so that exported logs belong to it.
+pub fn in_trace<F: Future>(trace: Option<TraceContext>, work: F) -> impl Future<Output = F::Output> {
+    work.with_context(trace.map_or_else(Context::current, |trace| trace.parent()))
+}
+
+/// Like [`in_trace`], for a function.
+pub fn with_trace<T>(trace: Option<TraceContext>, work: impl FnOnce() -> T) -> T {
+    let _guard = trace.map(|trace| trace.parent().attach());
+    work()
+}
+
+/// Returns the sampled trace in which the caller runs.
+pub fn current_trace() -> Option<TraceContext> {
+    Context::map_current(|context| TraceContext::of(context.span().span_context()))
 }
 
 /// Bounds the spans of repeated work. Of each kind, it samples the first 16 occurrences, and then 8 each time
@@ -116,6 +140,14 @@ mod tests {
         );
         assert!(traceparent("a").starts_with("00-d228cb696f1a8caf78912b704e4a8964-"));
         assert!(TraceContext::parse(&traceparent(&"0".repeat(32))).is_some());
+    }
+
+    #[tokio::test]
+    async fn innermost_trace_is_the_current_one() {
+        let [outer, inner] = ["outer", "inner"].map(|id| Some(OperationTrace::of(id).context()));
+        let nested = async { [with_trace(inner, current_trace), with_trace(None, current_trace)] };
+        assert_eq!(in_trace(outer, nested).await, [inner, outer]);
+        assert_eq!(current_trace(), None);
     }
 
     #[test]

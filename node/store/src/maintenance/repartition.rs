@@ -43,7 +43,6 @@ use std::time::Duration;
 use tim_catalogue::repartition as causes;
 use tim_core::id::{DatabaseName, Slot, Term};
 use tim_core::repartition::{Done, Plan, Step, StepError};
-use tracing::Instrument;
 
 use crate::sql::error::{Retry, StoreError};
 use crate::sql::fence::{Access, Fence, FenceState, Moving};
@@ -144,7 +143,7 @@ pub async fn run_step_in_streams(
         streams: streams.max(1),
         ..start_move(store, plan, term)
     };
-    let result = Box::pin(moving.run(step)).instrument(span(plan, step)).await;
+    let result = Box::pin(moving.run(step)).await;
     result.map_err(|error| step_error(plan, error))
 }
 
@@ -178,32 +177,6 @@ fn configured<'a>(database: Option<&'a Database>, name: &DatabaseName) -> Result
     database.ok_or_else(|| StoreError::UnknownDatabase {
         database: name.clone(),
     })
-}
-
-fn span(plan: &Plan, step: &Step) -> tracing::Span {
-    let name = match step {
-        Step::PrepareTarget => "tim.repartition prepare",
-        Step::MarkSource => "tim.repartition mark",
-        Step::CopyChunk => "tim.repartition copy",
-        Step::DrainChanges | Step::DrainExclusively { .. } => "tim.repartition catch-up",
-        Step::Verify { .. } => "tim.repartition verify",
-        Step::Close { .. }
-        | Step::Move { .. }
-        | Step::Reopen { .. }
-        | Step::OpenTarget
-        | Step::Join
-        | Step::Divide => "tim.repartition cutover",
-        Step::CleanSource | Step::UnmarkSource | Step::CleanTarget => "tim.repartition clean",
-    };
-    tracing::info_span!(
-        "tim.repartition",
-        otel.name = name,
-        tim.repartition.id = plan.operation.0,
-        tim.slot.from = plan.from.0,
-        tim.slot.to = plan.until.0,
-        tim.database.source = plan.source.as_str(),
-        tim.database.target = plan.target.as_str(),
-    )
 }
 
 impl Move<'_> {

@@ -318,6 +318,34 @@ attributes! {
         description: "repartition ID",
     }
 
+    REPARTITION_WAIT = "tim.repartition.wait" {
+        description: "why a repartition waits: `paused`, `held`, `approval`, `rollback_window`",
+    }
+
+    K8S_OBJECT_KIND = "k8s.object.kind" {
+        description: "`TimCluster`, `TimRepartition`, `TimBackup`",
+    }
+
+    K8S_OBJECT_NAME = "k8s.object.name" {
+        description: "name of the object",
+    }
+
+    OPERATION_SUBJECT = "tim.operator.subject" {
+        description: "an operation's revision, number of nodes, plan ID, layout hash, backup name or database name",
+    }
+
+    OPERATION_OUTCOME = "tim.operator.outcome" {
+        description: "`Completed`, `Failed`, or `Abandoned` for an operation that was replaced or withdrawn",
+    }
+
+    OPERATOR_REASON = "tim.operator.reason" {
+        description: "name of an action, such as `DrainNode`, or the phase, state or reason in the object's status",
+    }
+
+    OPERATOR_MESSAGE = "tim.operator.message" {
+        description: "the action or the wait in words, as in the operator's log",
+    }
+
     REPARTITION_NAME = "tim.operator.repartition.name" {
         description: "name of the TimRepartition",
     }

@@ -112,8 +112,16 @@ spans! {
 
     REPARTITION = "tim.repartition STEP" {
         kind: "INTERNAL",
-        description: "one repartition step: `prepare`, `mark`, `copy`, `catch-up`, `verify`, `cutover` or `clean`; child of `tim.operator.repartition`. Of a repeated step, the first 16 in a phase are traced, and then ever fewer",
-        attributes: [REPARTITION_ID, SLOT_FROM, SLOT_TO, DATABASE_SOURCE, DATABASE_TARGET],
+        description: "one repartition step: `prepare`, `mark`, `copy`, `catch-up`, `verify`, `cutover`, `clean` or `wait`; child of `tim.operator.repartition`. Of a repeated step, the first 16 with each result in a phase are traced, and then ever fewer",
+        attributes: [
+            REPARTITION_ID,
+            SLOT_FROM,
+            SLOT_TO,
+            DATABASE_SOURCE,
+            DATABASE_TARGET,
+            REPARTITION_WAIT,
+            ERROR_TYPE,
+        ],
     }
 
     BALANCE_SAMPLE = "tim.balance.sample" {
