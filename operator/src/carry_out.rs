@@ -29,12 +29,6 @@ pub(crate) async fn action(
     action: &Action,
 ) -> Result<(), Failure> {
     let cluster = &seen.observed.cluster;
-    tracing::info!(
-        namespace = cluster.namespace().unwrap_or_default(),
-        cluster = cluster.name_any(),
-        action = ?action,
-        "applying action"
-    );
     match action {
         Action::AddFinalizer => write_finalizer(context, cluster, true).await,
         Action::RemoveFinalizer => write_finalizer(context, cluster, false).await,

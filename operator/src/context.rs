@@ -6,6 +6,7 @@ use crate::events::Events;
 use crate::gauges::FallbackNodes;
 use crate::node_links::NodeLinks;
 use crate::observe::Cache;
+use crate::operations::Operations;
 use crate::settings::Settings;
 use kube::Client;
 use parking_lot::Mutex;
@@ -34,6 +35,7 @@ pub(crate) struct Context {
     pub(crate) retries: Arc<ClusterRetries>,
     pub(crate) fallback_nodes: Arc<FallbackNodes>,
     pub(crate) repartition_traces: RepartitionTraces,
+    pub(crate) operations: Operations,
     /// Kubernetes objects as they were last read.
     pub(crate) cache: Cache,
     /// Writes to the API server.
@@ -61,6 +63,7 @@ impl Context {
             retries,
             fallback_nodes: Arc::default(),
             repartition_traces: RepartitionTraces::default(),
+            operations: Operations::default(),
             cache: Cache::default(),
             api_writes: tim_telemetry::counter(&names::OPERATOR_API_WRITES),
             reconcile_duration: tim_telemetry::histogram(&names::OPERATOR_RECONCILE_DURATION),

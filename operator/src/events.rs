@@ -1,5 +1,6 @@
 //! Publishes Events. Only identical ones are merged into a series.
 
+use crate::log::{self, Object};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::core::Status;
 use kube::runtime::events::{Event, EventType, Recorder, Reporter};
@@ -91,7 +92,7 @@ impl Events {
         let Some(recorder) = self.recorder(key, object.resource_version.clone()) else {
             return;
         };
-        log(object, action, note);
+        log_event(object, reason, action, note);
         let event = Event {
             type_,
             reason: reason.to_owned(),
@@ -104,18 +105,14 @@ impl Events {
             resource_version: None,
             ..object.clone()
         };
-        match recorder.publish(&event, &object).await {
-            Ok(()) => {}
-            Err(kube::Error::Api(answer)) if is_terminating(&answer) => {}
-            Err(kube::Error::Api(answer)) => {
-                tracing::info!(error = answer.message, reason, "failed to publish an Event");
-            }
-            Err(error) => tracing::info!(
-                error = tim_catalogue::chain(&error),
-                reason,
-                "failed to publish an Event"
-            ),
-        }
+        let error = match recorder.publish(&event, &object).await {
+            Ok(()) => return,
+            Err(kube::Error::Api(answer)) if is_terminating(&answer) => return,
+            Err(kube::Error::Api(answer)) => answer.message.clone(),
+            Err(error) => tim_catalogue::chain(&error),
+        };
+        let sentence = format!("failed to publish the Event {reason}: {error}");
+        log::info(&Object::referenced(&object), "EventFailed", &sentence);
     }
 
     /// Returns the recorder of a series, or `None` if it already has an occurrence at this version.
@@ -156,34 +153,14 @@ fn is_terminating(answer: &Status) -> bool {
         .any(|cause| cause.reason == "NamespaceTerminating")
 }
 
-fn code_of(message: &str) -> Option<&str> {
-    message
-        .split_whitespace()
-        .next()
-        .filter(|code| code.starts_with("TIM-"))
-}
-
 /// Logs a problem Event under its error code, and the Events of a balanced plan.
-fn log(object: &ObjectReference, action: &str, note: &str) {
-    let kind = &object.kind;
-    let name = &object.name;
-    let namespace = &object.namespace;
-    if action == tim_plan::events::BALANCE_ACTION {
-        tracing::info!(
-            kind = kind.as_deref(),
-            name = name.as_deref(),
-            namespace = namespace.as_deref(),
-            "{note}"
-        );
+fn log_event(object: &ObjectReference, reason: &str, action: &str, note: &str) {
+    let object = Object::referenced(object);
+    if log::code_of(note).is_some() {
+        log::warn(&object, reason, note, log::error_type(note));
+    } else if action == tim_plan::events::BALANCE_ACTION {
+        log::info(&object, reason, note);
     }
-    let Some(code) = code_of(note) else { return };
-    tracing::warn!(
-        code,
-        kind = kind.as_deref(),
-        name = name.as_deref(),
-        namespace = namespace.as_deref(),
-        "{note}"
-    );
 }
 
 #[cfg(test)]

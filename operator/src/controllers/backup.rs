@@ -5,9 +5,10 @@ use super::{Scope, changed, on_failure};
 use crate::carry_out::annotate;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::log::{self, Object};
 use crate::node_links::{NodeAddress, OperatorTrust};
-use crate::observe;
 use crate::secrets::ClusterSecrets;
+use crate::{describe, observe, operations};
 use futures::StreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -18,10 +19,11 @@ use kube::runtime::reflector::ObjectRef;
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tim_crds::{API_VERSION, TimBackup, TimBackupStatus, TimCluster, labels};
 use tim_plan::backup::{self as planner, Call, Observed, ReadyNode, Request, Response};
 use tim_proto::control::v1::BackupRequest;
+use tim_telemetry::in_trace;
 use tokio_util::sync::CancellationToken;
 
 /// A node retries an unreachable bucket for about 20 s before it replies with the cause.
@@ -66,6 +68,11 @@ struct Nodes {
 }
 
 async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, Failure> {
+    in_trace(Some(operations::backup_trace(&backup)), step(backup, context)).await
+}
+
+#[tim_macros::boxed]
+async fn step(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, Failure> {
     if let Some(name) = planner::missing_annotation(&backup) {
         annotate(&context, &*backup, labels::ANNOTATION_BACKUP_NAME, &name).await?;
         return Ok(Action::await_change());
@@ -96,15 +103,12 @@ async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Acti
     let plan = planner::plan(&observed, exchange);
     let api = Api::<TimBackup>::namespaced(context.client.clone(), &namespace);
     write_status(&context, &api, &backup, &plan.status).await?;
+    context.operations.follow_backup(&backup, &plan.status);
     match &plan.then {
         Some(planner::Action::Abort(request)) => {
             if let Err(reason) = call(&context, &nodes, &backup, request).await {
-                tracing::info!(
-                    namespace,
-                    backup = backup.name_any(),
-                    reason,
-                    "cannot abort a failed backup"
-                );
+                let sentence = format!("cannot abort the failed backup: {reason}");
+                log::info(&Object::backup(&backup), "AbortFailed", &sentence);
             }
         }
         Some(planner::Action::DeleteObject) => delete(&context, &api, &backup).await?,
@@ -136,8 +140,23 @@ async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure
     Ok(Nodes { trust, ready })
 }
 
-#[tim_macros::boxed]
+/// Sends a request. One that changes something gets a log line, and a start also gets a span.
 async fn call(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Request) -> Response {
+    let description = describe::backup_request(request);
+    if !matches!(request.call, Call::Status | Call::Verify) {
+        log::info(&Object::backup(backup), description.reason, &description.sentence);
+    }
+    let start = SystemTime::now();
+    let response = send(context, nodes, backup, request).await;
+    // A start that is not accepted is repeated, and appears as one wait with its cause.
+    if request.call == Call::Start && response.as_ref().is_ok_and(|reply| reply.cause.is_none()) {
+        operations::action_ended(description, start, None);
+    }
+    response
+}
+
+#[tim_macros::boxed]
+async fn send(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Request) -> Response {
     let node = nodes.ready.iter().find(|(node, _)| node.name == request.node);
     let (Some(trust), Some((_, address))) = (&nodes.trust, node) else {
         return Err("the operator has no certificate yet".to_owned());
@@ -145,9 +164,6 @@ async fn call(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Re
     let method = request.call;
     let name = request.backup_name.clone();
     let verification_id = planner::verification_id(backup).unwrap_or_default();
-    if !matches!(method, Call::Status | Call::Verify) {
-        tracing::info!(cluster_id = trust.cluster_id, ?request, "applying action");
-    }
     let links = &context.links;
     let reply = links.call_within(CALL_TIMEOUT, trust, address, "call", |mut control| async move {
         let request = BackupRequest {

@@ -2,18 +2,20 @@
 
 use super::backoff::Retries;
 use super::status;
-use crate::carry_out;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::log::{self, Object};
 use crate::observe::{self, ObservedCluster};
+use crate::{carry_out, describe, operations};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
 use kube::{Api, ResourceExt as _};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use tim_crds::TimCluster;
+use tim_crds::cluster::NodeState;
 use tim_plan::{Plan, steps};
-use tim_telemetry::{Kind, Span, attribute, names};
+use tim_telemetry::{Kind, Span, attribute, in_trace, names, with_trace};
 
 /// The shortest interval for a cluster that has no action to retry and no node to poll. Watches report its
 /// changes.
@@ -38,7 +40,7 @@ pub(crate) async fn reconcile(cluster: Arc<TimCluster>, context: Arc<Context>) -
         cluster.namespace().unwrap_or_default(),
     ));
     span.set(attribute(&names::CLUSTER_NAME, cluster.name_any()));
-    let result = step(&cluster, &context).await;
+    let result = in_trace(span.context(), step(&cluster, &context)).await;
     let error_type = match &result {
         Ok((progress, _)) => progress.error_type,
         Err(failure) => Some(failure.error_type()),
@@ -86,6 +88,7 @@ async fn step(cluster: &TimCluster, context: &Context) -> Result<(Progress, Acti
     let on_fallback = tim_plan::last_working::nodes_on_fallback(&seen.observed);
     context.fallback_nodes.set(&uid, on_fallback);
     let had_failures = !seen.observed.kubernetes.failed.is_empty();
+    context.operations.follow_cluster(cluster, &plan.status);
     let progress = carry_out_plan(context, &mut seen, &plan, &mut retries, now).await;
     if progress.attempted > 0 {
         context.cache.invalidate(&key);
@@ -134,7 +137,7 @@ async fn observe_and_plan(
                 .lock()
                 .contains_key(&cluster.uid().unwrap_or_default());
             if is_first {
-                log(cluster, &failure);
+                log_failure(cluster, "ObservationFailed", &failure);
             } else if let Some(report) = failure.report(None) {
                 status::write_cluster(context, cluster, &status::unobservable(cluster, &report)).await?;
             }
@@ -163,14 +166,17 @@ async fn carry_out_plan(
             continue;
         }
         progress.attempted += 1;
-        match carry_out::action(context, seen, action).await {
+        let trace = context.operations.trace_of(&seen.observed.cluster, action);
+        match in_trace(trace, attempt(context, seen, action)).await {
             Ok(()) => {
                 retries.clear(action);
             }
             Err(failure) => {
                 progress.error_type.get_or_insert(failure.error_type());
                 if retries.fail(action, failure.report(Some(action)), Instant::now()) == 1 {
-                    log(&seen.observed.cluster, &failure);
+                    with_trace(trace, || {
+                        log_failure(&seen.observed.cluster, "ActionFailed", &failure)
+                    });
                 }
             }
         }
@@ -179,13 +185,49 @@ async fn carry_out_plan(
     progress
 }
 
-fn log(cluster: &TimCluster, failure: &Failure) {
-    if !failure.is_conflict() {
-        tracing::warn!(
-            namespace = cluster.namespace().unwrap_or_default(),
-            cluster = cluster.name_any(),
-            error_type = failure.error_type(),
-            "{failure}; retrying"
+/// Executes one action, with a log line and a span.
+async fn attempt(
+    context: &Context,
+    seen: &ObservedCluster,
+    action: &tim_plan::Action,
+) -> Result<(), Failure> {
+    let cluster = &seen.observed.cluster;
+    let description = describe::cluster_action(&cluster.name_any(), action);
+    let is_news = !renews_drain(cluster, action);
+    if is_news {
+        log::info(
+            &Object::cluster(cluster),
+            description.reason,
+            &description.sentence,
         );
+    }
+    let start = SystemTime::now();
+    let result = carry_out::action(context, seen, action).await;
+    let error_type = result.as_ref().err().map(Failure::error_type);
+    if (is_news || result.is_err())
+        && context
+            .operations
+            .sample(cluster, action, description.reason, error_type)
+    {
+        operations::action_ended(description, start, error_type);
+    }
+    result
+}
+
+/// A node stops draining unless every reconciliation repeats the request.
+fn renews_drain(cluster: &TimCluster, action: &tim_plan::Action) -> bool {
+    let tim_plan::Action::Drain { uid, .. } = action else {
+        return false;
+    };
+    let mut nodes = cluster.status.iter().flat_map(|status| &status.nodes);
+    nodes.any(|node| {
+        node.uid.as_ref() == Some(uid) && matches!(node.state, NodeState::Draining | NodeState::Left)
+    })
+}
+
+fn log_failure(cluster: &TimCluster, reason: &str, failure: &Failure) {
+    if !failure.is_conflict() {
+        let sentence = format!("{failure}; retrying");
+        log::warn(&Object::cluster(cluster), reason, &sentence, failure.error_type());
     }
 }

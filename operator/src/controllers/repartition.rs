@@ -1,14 +1,14 @@
 //! Reconciles a TimRepartition: starts the operation on the nodes, which do the work, and reports their
 //! progress.
 
-use super::repartition_trace::{OTHER_ERROR, error_type};
 use super::status;
 use crate::carry_out::{annotate, write_finalizer};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::log::{self, OTHER_ERROR, Object, error_type};
 use crate::node_links::{NodeAddress, OperatorTrust};
-use crate::observe;
 use crate::secrets::ClusterSecrets;
+use crate::{describe, observe};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
@@ -20,6 +20,7 @@ use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_plan::control_api;
 use tim_plan::observed::{NodeReport, RepartitionSummary};
 use tim_plan::repartition::{self as planner, Observed, OperationLookup};
+use tim_telemetry::{OperationTrace, in_trace};
 
 /// The connection details of a cluster's nodes.
 pub(super) struct Nodes {
@@ -34,6 +35,12 @@ pub(crate) async fn reconcile(
     repartition: Arc<TimRepartition>,
     context: Arc<Context>,
 ) -> Result<Action, Failure> {
+    let trace = OperationTrace::of(&planner::operation_id(&repartition));
+    in_trace(Some(trace.context()), step(repartition, context)).await
+}
+
+#[tim_macros::boxed]
+async fn step(repartition: Arc<TimRepartition>, context: Arc<Context>) -> Result<Action, Failure> {
     if let Some(record) = planner::missing_annotation(&repartition) {
         annotate(&context, &*repartition, labels::ANNOTATION_OPERATION, &record).await?;
         return Ok(Action::await_change());
@@ -163,8 +170,16 @@ async fn carry_out(
     actions: &[planner::Action],
 ) -> Result<Option<(String, String)>, Failure> {
     for action in actions {
-        tracing::info!(repartition = repartition.name_any(), ?action, "applying action");
         let mut span = context.repartition_traces.call(repartition, action);
+        // A refused call is repeated in every reconciliation, so its log line is sampled with its span.
+        if span.is_recording() || Call::of_repartition(action).is_none() {
+            let description = describe::repartition_action(action);
+            log::info(
+                &Object::repartition(repartition),
+                description.reason,
+                &description.sentence,
+            );
+        }
         let refused = apply(context, repartition, nodes, action)
             .await
             .inspect_err(|_| span.fail(OTHER_ERROR))?;

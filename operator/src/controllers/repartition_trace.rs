@@ -1,5 +1,6 @@
 //! The operator's spans in the trace of a repartition. The coordinator adds its steps to the same trace.
 
+use crate::log::error_type;
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -13,8 +14,6 @@ use tim_telemetry::{Kind, OperationTrace, RepeatSampler, Span, attribute, names}
 const OPERATIONS_MAX: usize = 4_096;
 /// The status truncates times to whole seconds, and the root span must not end before its children.
 const TIME_RESOLUTION: Duration = Duration::from_secs(1);
-/// The conventional `error.type` of an error that has no name.
-pub(super) const OTHER_ERROR: &str = "_OTHER";
 
 /// Counts the calls of each operation, because a refused one is repeated in every reconciliation.
 #[derive(Default)]
@@ -67,12 +66,6 @@ impl RepartitionTraces {
         }
         span.end_at(end);
     }
-}
-
-/// Returns the name of the cause whose code begins `text`.
-pub(super) fn error_type(text: &str) -> &'static str {
-    let cause = text.split_whitespace().next().and_then(tim_catalogue::find);
-    cause.map_or(OTHER_ERROR, |cause| cause.name)
 }
 
 /// Returns the start and end of a repartition that `status` ends. An object that was recreated with its

@@ -7,6 +7,7 @@
 use super::repartition::{Nodes, nodes};
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::log::{self, Object};
 use kube::ResourceExt as _;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
@@ -67,7 +68,8 @@ async fn forward_one(context: &Context, cluster: &TimCluster, kind: NodeRequest)
             Report::new(&command_line::USAGE, detail).condition_message()
         }
     };
-    tracing::info!(cluster = name, result, "handled the request {}", kind.annotation);
+    let sentence = format!("handled the request {}: {result}", kind.annotation);
+    log::info(&Object::cluster(cluster), "HandleRequest", &sentence);
     let patch = json!({"metadata": {"annotations": {kind.annotation: null, kind.result: result}}});
     context.api_writes.add(1, &[]);
     let written = api

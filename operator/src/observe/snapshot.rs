@@ -213,7 +213,7 @@ async fn latest_warning(context: &Context, namespace: &str, uid: &str) -> Option
         .inspect_err(|error| {
             tracing::info!(
                 error = tim_catalogue::chain(error),
-                namespace,
+                k8s.namespace.name = namespace,
                 "failed to list Events"
             )
         })

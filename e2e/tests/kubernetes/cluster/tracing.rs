@@ -1,4 +1,5 @@
-//! One trace for a message across two nodes, and one for a repartition from the operator to the databases.
+//! One trace for a message across two nodes, one for a repartition from the operator to the databases, and
+//! one for each of the operator's own operations.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -134,6 +135,65 @@ async fn check_repartition(sandbox: &Sandbox) -> anyhow::Result<()> {
             return Ok(());
         }
         let seen = format!("the repartition's trace has only {names:?}");
+        progress.observe(&seen).context(seen)?;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_trace_has_the_waits_actions_and_logs_of_a_scaling_or_an_update() -> anyhow::Result<()> {
+    Sandbox::run("operations", async |sandbox| {
+        sandbox.surroundings.collector().await?.context("no collector")?;
+        let cluster = Cluster::of_the_examples(sandbox).await?;
+        cluster.patch(json!({"replicas": 2})).await?;
+        cluster.until_serving(2).await?;
+        check_operation(sandbox, "Scaling", "ApplyStatefulSet").await?;
+        cluster
+            .patch(json!({"config": {"inline": {"sessions.undelivered_check_seconds": 30}}}))
+            .await?;
+        cluster.until_serving(2).await?;
+        check_operation(sandbox, "Update", "DeletePod").await
+    })
+    .await
+}
+
+/// Finds the trace of a completed operation from its log line, as an administrator does.
+async fn check_operation(sandbox: &Sandbox, kind: &str, action: &str) -> anyhow::Result<()> {
+    let mut progress = Progress::start();
+    loop {
+        let mut signals = read(&sandbox.surroundings.collected().await?)?;
+        let records = &mut signals.records;
+        records.retain(|record| record.attributes.get("k8s.namespace.name") == Some(&sandbox.namespace));
+        let traces_of = |reason: &str| -> Vec<&String> {
+            let lines = records.iter().map(|record| &record.attributes);
+            let lines = lines.filter(|line| line.get("tim.operator.reason").is_some_and(|own| own == reason));
+            lines.filter_map(|line| line.get("trace_id")).collect()
+        };
+        let completed = traces_of(&format!("{kind}Completed"));
+        signals.spans.retain(|span| completed.contains(&&span.trace));
+        if let Some(root) = signals.spans.iter().find(|span| span.parent.is_empty()) {
+            anyhow::ensure!(
+                root.name == format!("tim.operator.{}", kind.to_lowercase()),
+                "{root:?}"
+            );
+            anyhow::ensure!(
+                traces_of(&format!("{kind}Started")) == [&root.trace],
+                "{records:?}"
+            );
+            anyhow::ensure!(traces_of(action).contains(&&root.trace), "{records:?}");
+            for name in ["tim.operator.wait", "tim.operator.action"] {
+                let is_child = |span: &Span| span.name == name && span.parent == root.id;
+                anyhow::ensure!(
+                    signals.spans.iter().any(is_child),
+                    "no {name}: {:?}",
+                    signals.spans
+                );
+            }
+            let dump = records.iter().find(|record| record.body.contains(" { "));
+            anyhow::ensure!(dump.is_none(), "a debug dump: {dump:?}");
+            return Ok(());
+        }
+        let seen = format!("no trace of a {kind} among {} log lines", records.len());
         progress.observe(&seen).context(seen)?;
         tokio::time::sleep(Duration::from_millis(500)).await;
     }

@@ -166,6 +166,48 @@ spans! {
         ],
     }
 
+    OPERATOR_UPDATE = "tim.operator.update" {
+        kind: "INTERNAL",
+        description: "a rolling update, emitted when it has ended; root span",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME],
+    }
+
+    OPERATOR_SCALING = "tim.operator.scaling" {
+        kind: "INTERNAL",
+        description: "a change of the number of nodes, emitted when it has ended; root span",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME],
+    }
+
+    OPERATOR_PLAN = "tim.operator.plan" {
+        kind: "INTERNAL",
+        description: "a balanced plan, or the steps towards a layout, emitted when it has ended; root span",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME],
+    }
+
+    OPERATOR_DATABASE = "tim.operator.database" {
+        kind: "INTERNAL",
+        description: "the creation of a managed database, emitted when it has ended; root span",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME],
+    }
+
+    OPERATOR_BACKUP = "tim.operator.backup" {
+        kind: "INTERNAL",
+        description: "a backup, emitted when it has ended; root span",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME, ERROR_TYPE],
+    }
+
+    OPERATOR_WAIT = "tim.operator.wait" {
+        kind: "INTERNAL",
+        description: "a period in which an operation of the operator waits for one thing, or is stalled by one error; child of the operation",
+        attributes: [OPERATOR_REASON, OPERATOR_MESSAGE, ERROR_TYPE],
+    }
+
+    OPERATOR_ACTION = "tim.operator.action" {
+        kind: "CLIENT",
+        description: "one change by the operator; child of its operation, or else of the reconciliation",
+        attributes: [OPERATOR_REASON, OPERATOR_MESSAGE, ERROR_TYPE],
+    }
+
     OPERATOR_REPARTITION = "tim.operator.repartition" {
         kind: "INTERNAL",
         description: "a whole repartition, emitted when it has ended; root span. The trace ID is `status.operationId` without its hyphens",
