@@ -217,7 +217,8 @@ spec:
                     format: int64
                     type: integer
                   damagedRows:
-                    description: Number of database rows that do not decrypt.
+                    description: Number of database rows that do not decrypt, and
+                      of conversations that disagree with their messages.
                     format: int64
                     type: integer
                   lostAttachments:
@@ -879,8 +880,8 @@ spec:
                   rule: self.members.exists(m, m.name == self.name && !m.retired)
               databases:
                 description: |-
-                  Databases that store the partitions. If empty, the cluster is limited to one node, with a SQLite file
-                  on its volume.
+                  Databases that store the partitions. Without these or `managedDatabases`, the cluster is limited to
+                  one node, with a SQLite file on its volume.
                 items:
                   description: A database that holds partitions.
                   properties:
@@ -931,7 +932,7 @@ spec:
                   - dsnSecretRef
                   - name
                   type: object
-                maxItems: 16
+                maxItems: 64
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
@@ -948,6 +949,14 @@ spec:
                     format: int32
                     maximum: 1000
                     minimum: 0
+                    type: integer
+                  replaceLostPodAfterSeconds:
+                    description: |-
+                      Replaces a pod on a lost machine (TIM-K123), and its volume, this long after the pod's grace period
+                      has ended. That happens only while the control group has a quorum without it, and never to a volume
+                      with a SQLite database. If unset, an administrator replaces it. Ignored by `tim up`.
+                    maximum: 604800
+                    minimum: 30
                     type: integer
                 type: object
               drain:
@@ -1423,6 +1432,88 @@ spec:
                 - message: 'TIM-C102 listeners: certificateSecretRef requires tls:
                     true'
                   rule: self.all(l, !has(l.certificateSecretRef) || l.tls)
+              managedDatabases:
+                description: Databases that the operator creates and retires, in addition
+                  to `databases`. Implies Balanced mode.
+                properties:
+                  capacity:
+                    description: |-
+                      The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is
+                      twice as large, plus 256Mi.
+                    maxLength: 16
+                    pattern: ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$
+                    type: string
+                  count:
+                    description: Number of databases. Lowering it empties and retires
+                      the newest ones.
+                    maximum: 64
+                    minimum: 0
+                    type: integer
+                  dsnSecret:
+                    description: The Secret in which the template's controller publishes
+                      each DSN.
+                    properties:
+                      key:
+                        default: dsn
+                        description: Key in the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      suffix:
+                        description: The Secret's name is the object's name with this
+                          suffix.
+                        maxLength: 63
+                        pattern: ^([-.a-z0-9]*[a-z0-9])?$
+                        type: string
+                    type: object
+                  maxCount:
+                    description: Adds databases up to this number as the others near
+                      their `capacity`.
+                    maximum: 64
+                    minimum: 1
+                    type: integer
+                  template:
+                    description: |-
+                      The object to create for each database, such as a CloudNativePG Cluster. The chart value
+                      `managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for
+                      evaluation only. `tim up` always uses SQLite files.
+                    properties:
+                      apiVersion:
+                        description: API group and version, such as postgresql.cnpg.io/v1.
+                        maxLength: 320
+                        pattern: ^[-.a-z0-9]+/[a-z0-9]+$
+                        type: string
+                      kind:
+                        description: Kind. Changing it moves the data to new databases,
+                          and retires the old ones.
+                        maxLength: 63
+                        pattern: ^[A-Z][A-Za-z0-9]*$
+                        type: string
+                    required:
+                    - apiVersion
+                    - kind
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  whenRetired:
+                    default: Retain
+                    description: With Delete, a retired database is deleted after
+                      24 hours, and after a backup if `spec.backup` is set.
+                    enum:
+                    - Retain
+                    - Delete
+                    type: string
+                required:
+                - count
+                type: object
+                x-kubernetes-validations:
+                - message: TIM-C102 managedDatabases.maxCount must be at least count
+                  rule: '!has(self.maxCount) || self.maxCount >= self.count'
+                - message: TIM-C102 managedDatabases.maxCount has no effect without
+                    capacity, which decides when a database is added
+                  rule: '!has(self.maxCount) || has(self.capacity)'
+                - message: TIM-C102 managedDatabases.dsnSecret has no effect without
+                    template
+                  rule: '!has(self.dsnSecret) || has(self.template)'
               networkPolicy:
                 default:
                   enabled: false
@@ -1678,7 +1769,7 @@ spec:
                       - database
                       - from
                       type: object
-                    maxItems: 64
+                    maxItems: 256
                     type: array
                     x-kubernetes-list-map-keys:
                     - from
@@ -1704,12 +1795,6 @@ spec:
                     try: copy the ranges from status.partitions.map'
                   rule: '!has(self.mode) || self.mode != ''Declarative'' || has(self.layout)
                     && size(self.layout) > 0'
-                - message: 'TIM-C102 partitioning.defaults has no effect without mode:
-                    Declarative or Balanced'
-                  rule: '!has(self.defaults) || has(self.mode) && self.mode != ''Manual'''
-                - message: 'TIM-C102 partitioning.balance has no effect without mode:
-                    Balanced'
-                  rule: '!has(self.balance) || has(self.mode) && self.mode == ''Balanced'''
                 - message: 'TIM-C102 partitioning.layout has no effect with mode:
                     Balanced. try: remove it, which moves no data'
                   rule: '!has(self.mode) || self.mode != ''Balanced'' || !has(self.layout)
@@ -2150,10 +2235,10 @@ spec:
             - messageExpression: '''TIM-C102 replicas must be 0 or more (is %d)''.format([self.replicas])'
               rule: self.replicas >= 0
             - messageExpression: '"TIM-C107 databases: SQLite is local to one node,
-                so replicas must be 1 (is %d). try: replicas: 1, or give databases
-                a PostgreSQL or MySQL DSN".format([self.replicas])'
-              rule: has(self.databases) && size(self.databases) > 0 || self.replicas
-                <= 1
+                so replicas must be 1 (is %d). try: managedDatabases: {count: 1},
+                or give databases a PostgreSQL or MySQL DSN".format([self.replicas])'
+              rule: has(self.managedDatabases) || has(self.databases) && size(self.databases)
+                > 0 || self.replicas <= 1
             - fieldPath: .clusterId
               message: 'TIM-C104 clusterId cannot be changed, added or removed: databases
                 and certificates are bound to it. try: a new TimCluster'
@@ -2166,19 +2251,42 @@ spec:
                 d.name == r.database))'
             - message: 'TIM-C102 databases: weight, capacity and spare have no effect
                 without partitioning.mode: Balanced'
-              rule: '!has(self.databases) || self.databases.all(d, !has(d.weight)
-                && !has(d.capacity) && !(has(d.spare) && d.spare)) || has(self.partitioning)
-                && has(self.partitioning.mode) && self.partitioning.mode == ''Balanced'''
+              rule: has(self.managedDatabases) || !has(self.databases) || self.databases.all(d,
+                !has(d.weight) && !has(d.capacity) && !(has(d.spare) && d.spare))
+                || has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode
+                == 'Balanced'
             - message: 'TIM-C108 databases: Balanced mode needs a database that has
                 a weight above 0 and is not a spare'
-              rule: '!(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode
-                == ''Balanced'') || has(self.databases) && self.databases.exists(d,
+              rule: '(has(self.managedDatabases) ? self.managedDatabases.count > 0
+                : !(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode
+                == ''Balanced'')) || has(self.databases) && self.databases.exists(d,
                 (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))'
             - message: 'TIM-C102 databases: a spare never comes into use unless another
                 database has a capacity'
-              rule: '!has(self.databases) || !self.databases.exists(d, has(d.spare)
+              rule: has(self.managedDatabases) && has(self.managedDatabases.capacity)
+                || !has(self.databases) || !self.databases.exists(d, has(d.spare)
                 && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare)
-                && d.spare))'
+                && d.spare))
+            - message: 'TIM-C102 managedDatabases implies Balanced mode. try: remove
+                partitioning.mode and partitioning.layout'
+              rule: '!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode)
+                || self.partitioning.mode == ''Balanced'') && (!has(self.partitioning.layout)
+                || size(self.partitioning.layout) == 0)'
+            - message: 'TIM-C102 managedDatabases: a cluster has at most 64 databases,
+                including those in databases'
+              rule: '!has(self.managedDatabases) || (has(self.managedDatabases.maxCount)
+                ? self.managedDatabases.maxCount : self.managedDatabases.count) +
+                (has(self.databases) ? size(self.databases) : 0) <= 64'
+            - message: 'TIM-C102 partitioning.defaults has no effect without mode:
+                Declarative or Balanced'
+              rule: '!has(self.partitioning) || !has(self.partitioning.defaults) ||
+                has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode
+                != ''Manual'''
+            - message: 'TIM-C102 partitioning.balance has no effect without mode:
+                Balanced'
+              rule: '!has(self.partitioning) || !has(self.partitioning.balance) ||
+                has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode
+                == ''Balanced'''
             - message: 'TIM-C102 listeners: border has no effect without dataCenter
                 or federation'
               rule: has(self.dataCenter) || has(self.federation) || self.listeners.all(l,
@@ -2527,6 +2635,75 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              databases:
+                description: The managed databases, oldest first.
+                items:
+                  description: A managed database.
+                  properties:
+                    created:
+                      description: Whether its object has ever existed.
+                      type: boolean
+                    dsnSecretRef:
+                      description: Secret that contains its DSN.
+                      properties:
+                        key:
+                          default: dsn
+                          description: Key in the Secret.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        name:
+                          description: Name of the Secret.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    message:
+                      description: What it waits for, or what to know about it.
+                      type: string
+                    name:
+                      description: Its name in the partition map, `db-N`. Its object
+                        is named `CLUSTER-db-N`.
+                      type: string
+                    since:
+                      description: When it entered that state.
+                      format: date-time
+                      type: string
+                    state:
+                      description: The stage of its life.
+                      enum:
+                      - Provisioning
+                      - Serving
+                      - Draining
+                      - Retired
+                      type: string
+                    template:
+                      description: The type of its object. Unset without a template.
+                      properties:
+                        apiVersion:
+                          description: API group and version.
+                          type: string
+                        kind:
+                          description: Kind.
+                          type: string
+                      required:
+                      - apiVersion
+                      - kind
+                      type: object
+                    weight:
+                      description: 1 if it should hold data, and 0 if not. Unset while
+                        the nodes need not open it.
+                      minimum: 0
+                      type: integer
+                  required:
+                  - dsnSecretRef
+                  - name
+                  - since
+                  - state
+                  type: object
+                type: array
               defaultImage:
                 description: 'Image used while `spec.image` is unset: the operator''s
                   default when the cluster was created.'
@@ -2680,7 +2857,7 @@ spec:
                     type: integer
                   map:
                     description: Ranges in the map. Omitted if there are more than
-                      64.
+                      256.
                     items:
                       description: A range of the map.
                       properties:
@@ -2702,7 +2879,7 @@ spec:
                       - database
                       - from
                       type: object
-                    maxItems: 64
+                    maxItems: 256
                     type: array
                     x-kubernetes-list-map-keys:
                     - from
@@ -2929,10 +3106,11 @@ spec:
         - fieldPath: .spec.storage.storageClassName
           message: 'TIM-C104 storage.storageClassName cannot be changed without databases:
             the volume holds the SQLite database and is never replaced'
-          rule: has(self.spec.databases) && size(self.spec.databases) > 0 || !has(self.spec.storage.storageClassName)
-            || has(oldSelf.spec.storage.storageClassName) && self.spec.storage.storageClassName
-            == oldSelf.spec.storage.storageClassName || has(oldSelf.status) && has(oldSelf.status.storageSize)
-            && oldSelf.status.storageSize == '0'
+          rule: has(self.spec.managedDatabases) || has(self.spec.databases) && size(self.spec.databases)
+            > 0 || !has(self.spec.storage.storageClassName) || has(oldSelf.spec.storage.storageClassName)
+            && self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName
+            || has(oldSelf.status) && has(oldSelf.status.storageSize) && oldSelf.status.storageSize
+            == '0'
         - fieldPath: .spec.restore
           message: 'TIM-C104 restore applies only to a new cluster. try: a new TimCluster
             with empty databases'
@@ -3064,8 +3242,9 @@ spec:
                         minimum: 1
                         type: integer
                       from:
-                        description: First slot of the range, as listed in the TimCluster's
-                          `status.partitions`.
+                        description: |-
+                          First slot of the range, as listed in the TimCluster's `status.partitions`. If earlier repartitions
+                          change that range, the one that then has `at` is divided.
                         maximum: 1048575
                         minimum: 0
                         type: integer

@@ -76,9 +76,33 @@ fn write_arguments<'argument>(page: &mut String, arguments: impl Iterator<Item =
             format!(" (default `{}`)", defaults.join(" "))
         };
         let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
-        let _ = writeln!(rows, "| `{form}` | {}{default} |", super::cell(&help));
+        let range = range(argument)
+            .map(|range| format!(" ({range})"))
+            .unwrap_or_default();
+        let _ = writeln!(rows, "| `{form}` | {}{range}{default} |", super::cell(&help));
     }
     if !rows.is_empty() {
         let _ = writeln!(page, "| Argument | Description |\n|---|---|\n{rows}");
     }
+}
+
+/// Returns the range of a number, unless it is that of its type. clap reveals it only in an error.
+fn range(argument: &Arg) -> Option<String> {
+    let probe = Arg::new("value").value_parser(argument.get_value_parser().clone());
+    let words = ["probe".to_owned(), i64::MAX.to_string()];
+    let error = Command::new("probe")
+        .arg(probe)
+        .try_get_matches_from(words)
+        .err()?
+        .to_string();
+    let (_, range) = error.lines().next()?.split_once(" is not in ")?;
+    let (min, max) = range.split_once("..=")?;
+    let of_types = [
+        u32::from(u8::MAX),
+        u16::MAX.into(),
+        i32::MAX.cast_unsigned(),
+        u32::MAX,
+    ];
+    let is_unlimited = min.parse::<i64>().ok()? <= 0 && of_types.contains(&max.parse().ok()?);
+    (!is_unlimited).then(|| format!("{min} to {max}"))
 }

@@ -28,7 +28,7 @@ pub(super) fn render() -> String {
         for part in ["spec", "status"] {
             let _ = writeln!(
                 page,
-                "### {part}\n\n| field | type | default | description |\n|---|---|---|---|"
+                "### {part}\n\n| field | type | default | limits | description |\n|---|---|---|---|---|"
             );
             write_fields(&mut page, part, &schema["properties"][part], 0);
             page.push('\n');
@@ -72,9 +72,10 @@ fn write_fields(page: &mut String, path: &str, schema: &Value, depth: usize) {
         };
         let _ = writeln!(
             page,
-            "| `{path}` | {} | {} | {} |",
+            "| `{path}` | {} | {} | {} | {} |",
             kind(field, inner),
             cell(&default),
+            limits(field),
             meaning(field, inner)
         );
         if depth < DEPTH_MAX {
@@ -94,6 +95,41 @@ fn kind(field: &Value, inner: &Value) -> String {
     } else {
         name(field)
     }
+}
+
+/// Returns the bounds of a value, and those of the items of a list or map.
+fn limits(schema: &Value) -> String {
+    let mut parts = Vec::new();
+    for (min, max, unit) in [
+        ("minimum", "maximum", ""),
+        ("minLength", "maxLength", " characters"),
+        ("minItems", "maxItems", " items"),
+        ("minProperties", "maxProperties", " entries"),
+    ] {
+        let bounds = match (schema[min].as_f64(), schema[max].as_f64()) {
+            (Some(min), Some(max)) if min == max => format!("exactly {max}"),
+            (Some(min), Some(max)) => format!("{min} to {max}"),
+            (Some(min), None) => format!("at least {min}"),
+            (None, Some(max)) => format!("at most {max}"),
+            (None, None) => continue,
+        };
+        let is_one = bounds.ends_with(" 1");
+        let unit = if is_one {
+            unit.replace("ies", "y").trim_end_matches('s').to_owned()
+        } else {
+            unit.to_owned()
+        };
+        parts.push(format!("{bounds}{unit}"));
+    }
+    for inner in [&schema["items"], &schema["additionalProperties"]] {
+        if inner.is_object() {
+            let each = limits(inner);
+            if !each.is_empty() {
+                parts.push(format!("each {each}"));
+            }
+        }
+    }
+    parts.join(", ")
 }
 
 fn meaning(field: &Value, inner: &Value) -> String {
