@@ -59,7 +59,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 51] = [
+const NEED_NONE: [(&str, &str, &str); 52] = [
     (
         "node/service/src/accounts/sign_on/failure.rs",
         "StatusCode::",
@@ -245,6 +245,7 @@ const NEED_NONE: [(&str, &str, &str); 51] = [
         "nodes report a code if it lasts",
     ),
     (CONDITIONS, r#""Working""#, "work goes on"),
+    (CONDITIONS, "MOVING_DATA", "progress; what stops it has a code"),
     (
         CONDITIONS,
         r#""Missing""#,

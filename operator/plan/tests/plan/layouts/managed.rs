@@ -377,3 +377,23 @@ fn template_chooses_neither_its_name_nor_its_namespace_nor_an_owner() {
     );
     assert!(metadata["annotations"]["argocd.argoproj.io/sync-options"].is_string());
 }
+
+#[test]
+fn node_on_sqlite_that_gets_the_block_and_replicas_moves_its_data_and_then_adds_the_pods() {
+    let mut site = Site::new(json!({"count": 2}));
+    site.is_running = true;
+    site.is_founded = true;
+    site.world.observed.nodes.truncate(1);
+    site.world.observed.workload.as_mut().unwrap().replicas = 1;
+    site.world.publish(&[(0, "sqlite")]);
+    for _ in 0..100 {
+        let planned = site.tick(usize::MAX);
+        assert_eq!(planned.problems, []);
+        let mut actions = planned.actions.iter();
+        if actions.any(|action| matches!(action, Action::ApplyWorkload { replicas: 3, .. })) {
+            assert_eq!(site.holders(), ["db-1".into(), "db-2".into()].into());
+            return;
+        }
+    }
+    unreachable!("no pod is added: {:#?}", site.status());
+}
