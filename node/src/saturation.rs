@@ -6,7 +6,10 @@ use std::time::Duration;
 use tim_core::id::DatabaseName;
 use tim_store::{ConnectionObserver, ConnectionUse, PoolSize};
 use tim_telemetry::waits::{self, Cause};
-use tim_telemetry::{Histogram, KeyValue, attribute, histogram, names, observe_f64_counter, observe_u64};
+use tim_telemetry::{
+    Histogram, KeyValue, attribute, histogram, names, observe_f64_counter, observe_u64, observe_u64_counter,
+    slow,
+};
 use tokio::time::Instant;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
@@ -48,13 +51,21 @@ fn label(database: &DatabaseName) -> KeyValue {
     attribute(&names::DATABASE_NAME, database.as_str().to_owned())
 }
 
-/// Registers the metrics of the connection pools and the CPU time.
+/// Registers the metrics of the connection pools, slow requests and the CPU time.
 pub(crate) fn register(node: &Arc<Layers>) {
     node.databases.store().observe_connections(Arc::new(Latencies {
         wait: histogram(&names::DATABASE_WAIT_DURATION),
         read: histogram(&names::DATABASE_READ_DURATION),
         write: histogram(&names::DATABASE_WRITE_DURATION),
     }));
+    observe_u64_counter(&names::SLOW_REQUESTS, || {
+        let counts = slow::counts();
+        let reading = |count, outcome: &'static str| (count, vec![attribute(&names::SLOW_OUTCOME, outcome)]);
+        vec![
+            reading(counts.recorded, "recorded"),
+            reading(counts.dropped, "dropped"),
+        ]
+    });
     let weak = Arc::downgrade(node);
     observe_u64(&names::DATABASE_CONNECTION_COUNT, move || {
         let mut readings = Vec::new();

@@ -24,7 +24,7 @@ pub struct Settings {
     /// Share of messages to trace, from 0.0 to 1.0. `OTEL_TRACES_SAMPLER` and `OTEL_TRACES_SAMPLER_ARG`
     /// override it.
     pub trace_ratio: f64,
-    /// Requests that take this long are [always recorded](crate::slow), as are failed ones. Zero records none.
+    /// Requests that take this long, or fail, are [always recorded](crate::slow). Zero records none.
     pub slow_request: Duration,
 }
 

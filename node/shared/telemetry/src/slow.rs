@@ -5,7 +5,7 @@
 
 use crate::names::{self, SpanName};
 use crate::waits::{self, Wait};
-use crate::{Counter, Kind, Span, TraceContext, attribute, counter};
+use crate::{Kind, Span, TraceContext, attribute};
 use opentelemetry::KeyValue;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
@@ -74,8 +74,14 @@ pub struct SlowWait {
 
 struct Recorder {
     threshold: Duration,
-    count: OnceLock<Counter>,
     state: Mutex<State>,
+}
+
+/// How many slow or failed requests the rate limit has let through, and how many not.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Counts {
+    pub recorded: u64,
+    pub dropped: u64,
 }
 
 #[derive(Default)]
@@ -83,6 +89,7 @@ struct State {
     /// When the current second of the rate limit began, and how many requests it has had.
     second: Option<(Instant, u32)>,
     recent: VecDeque<(Instant, SlowRequest)>,
+    counts: Counts,
 }
 
 impl State {
@@ -90,7 +97,13 @@ impl State {
         let is_current = |(start, _): &(Instant, u32)| now.duration_since(*start) < Duration::from_secs(1);
         let (start, count) = self.second.filter(is_current).unwrap_or((now, 0));
         self.second = Some((start, count.saturating_add(1)));
-        count < PER_SECOND_MAX
+        let is_admitted = count < PER_SECOND_MAX;
+        if is_admitted {
+            self.counts.recorded += 1;
+        } else {
+            self.counts.dropped += 1;
+        }
+        is_admitted
     }
 }
 
@@ -104,7 +117,6 @@ thread_local! {
 fn recorder(threshold: Duration) -> Arc<Recorder> {
     Arc::new(Recorder {
         threshold,
-        count: OnceLock::new(),
         state: Mutex::default(),
     })
 }
@@ -145,6 +157,17 @@ pub fn recent() -> Vec<SlowRequest> {
     with(list).unwrap_or_default()
 }
 
+pub fn counts() -> Counts {
+    let read = |recorder: &Recorder| {
+        recorder
+            .state
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .counts
+    };
+    with(read).unwrap_or_default()
+}
+
 /// Records a request if it was slow or has failed. Call it in the task that has done the request's work.
 /// `span` is its root span, which is replaced if it was not sampled.
 pub fn observe(ended: &Ended, span: &mut Span) {
@@ -159,11 +182,7 @@ pub fn observe(ended: &Ended, span: &mut Span) {
             return;
         }
         let state = || recorder.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_admitted = state().admit(now);
-        let outcome = if is_admitted { "recorded" } else { "dropped" };
-        let count = recorder.count.get_or_init(|| counter(&names::SLOW_REQUESTS));
-        count.add(1, &[attribute(&names::SLOW_OUTCOME, outcome)]);
-        if !is_admitted {
+        if !state().admit(now) {
             return;
         }
         waits.extend(waits::of_task(ended.since));
@@ -287,5 +306,6 @@ mod tests {
         let each_millisecond = (0..60_000).map(|millis| start + Duration::from_millis(millis));
         let admitted = each_millisecond.filter(|now| state.admit(*now)).count();
         assert_eq!(admitted, 60 * PER_SECOND_MAX as usize);
+        assert_eq!((state.counts.recorded, state.counts.dropped), (600, 59_400));
     }
 }

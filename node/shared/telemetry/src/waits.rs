@@ -177,7 +177,7 @@ pub fn detach(key: [u8; 16]) -> Vec<Wait> {
     found.map(|(_, waits)| waits).unwrap_or_default()
 }
 
-/// Divides the time from `from` to `until` among overlapping waits, by the most specific cause at each moment.
+/// Divides the time from `from` to `until` among overlapping waits. The most specific cause wins.
 pub(crate) fn timeline(waits: &[Wait], from: Instant, until: Instant) -> Vec<Wait> {
     let ends = waits.iter().flat_map(|wait| [wait.from, wait.until]);
     let mut moments: Vec<Instant> = ends.map(|moment| moment.min(until).max(from)).collect();

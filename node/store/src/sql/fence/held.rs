@@ -15,7 +15,7 @@ pub enum Removal {
     Done,
     /// One page is deleted. There may be more.
     Some,
-    /// A repartition prevents deletions for now: it is cutting over, or the feature level is below 7. Retry later.
+    /// A repartition is cutting over or, below feature level 7, copying. Retry later.
     Copying,
 }
 
