@@ -44,6 +44,8 @@ pub struct Plan {
     pub pairs: usize,
     /// Interval between one user's messages.
     pub interval: Duration,
+    /// Bytes added to each message.
+    pub padding: usize,
     /// Makes account names unique in the cluster.
     pub name: String,
     /// Unanswered pings, 3 s apart, after which a client reconnects.
@@ -56,6 +58,7 @@ impl Plan {
         Self {
             pairs: 4,
             interval: Duration::from_millis(500),
+            padding: 0,
             name: name.to_owned(),
             silent_pings_max: 2,
         }
@@ -144,6 +147,7 @@ impl Chat {
                     partner: nodes[1 - index].clone(),
                     partner_side: 1 - index,
                     interval: plan.interval,
+                    padding: plan.padding,
                     phases: phases.clone(),
                     change: Arc::clone(&change),
                     log: Arc::clone(&log),

@@ -26,6 +26,7 @@ pub(super) struct UserSettings {
     pub(super) partner: String,
     pub(super) partner_side: usize,
     pub(super) interval: Duration,
+    pub(super) padding: usize,
     pub(super) phases: watch::Receiver<Phase>,
     pub(super) change: Arc<watch::Sender<u64>>,
     pub(super) log: Arc<Mutex<Log>>,
@@ -114,7 +115,7 @@ impl UserSettings {
             log.sent.push(Outcome::Waiting);
             log.sent.len() - 1
         };
-        let text = format!("{TEXT_CANARY} {index}");
+        let text = format!("{TEXT_CANARY} {index}{}", " ".repeat(self.padding));
         let message = TimMessage {
             data_string: Some(text),
             ..TimMessage::direct(&self.partner, operation::NORMAL)

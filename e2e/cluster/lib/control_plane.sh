@@ -124,6 +124,13 @@ allowVolumeExpansion: true
 provisioner: $provisioner
 reclaimPolicy: Delete
 volumeBindingMode: WaitForFirstConsumer
+---
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: sized}
+provisioner: $provisioner
+reclaimPolicy: Delete
+volumeBindingMode: WaitForFirstConsumer
 Y
 }
 

@@ -16,6 +16,8 @@ pub const OPERATOR_NAMESPACE: &str = "tim-system";
 pub const OPERATOR_RELEASE: &str = "tim";
 /// Name of the operator's Deployment, ServiceAccount and Lease.
 pub const OPERATOR: &str = "tim-operator";
+/// The API group of the tests' database templates. The operator may manage its `servers`.
+pub const TEMPLATE_GROUP: &str = "test.timcluster.io";
 /// Timeout of API requests.
 const API_TIMEOUT: Duration = Duration::from_secs(30);
 /// The namespace label that enforces the "restricted" Pod Security Standard.
@@ -90,6 +92,9 @@ impl TestCluster {
         // Some gauges exist only for a part of one scenario.
         let often = r#"extraEnv=[{"name": "OTEL_METRIC_EXPORT_INTERVAL", "value": "2000"}]"#;
         arguments.extend(["--set-json", often]);
+        let resources = serde_json::json!([{"group": TEMPLATE_GROUP, "resource": "servers", "delete": true}]);
+        let resources = format!("managedDatabases.resources={resources}");
+        arguments.extend(["--set-json", &resources]);
         helm(&arguments).await?;
         let deployment = format!("deployment/{OPERATOR}");
         kubectl(&["--namespace", namespace, "rollout", "status", &deployment]).await?;

@@ -9,7 +9,7 @@ use tim_e2e::chat_checker::{ACCOUNT_CANARY, PASSWORD, TEXT_CANARY};
 use tim_e2e::kubernetes::audit::{requests_of, rights_used};
 use tim_e2e::kubernetes::permissions::{Rules, differences, granted};
 use tim_e2e::kubernetes::signals::read;
-use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE};
+use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE, TEMPLATE_GROUP};
 use tim_e2e::kubernetes::wait::until_all;
 use tim_e2e::kubernetes::{TestCluster, repository_root};
 use tim_telemetry::names::{ATTRIBUTES, METRICS, OPERATOR_BALANCE_PROGRESS, RECONCILE, SPANS};
@@ -52,6 +52,8 @@ async fn full_chart_grants_exactly_the_permissions_used() -> anyhow::Result<()> 
             .as_ref()
             .is_some_and(|object| !OWN_GROUPS.contains(&object.api_group.as_str()))
     }));
+    // The scenario of the templates checks these.
+    used.retain(|(group, ..)| group != TEMPLATE_GROUP);
     for (group, resource, verb) in ASKED_BY_ADMISSION {
         used.insert((group.to_owned(), resource.to_owned(), verb.to_owned()));
     }

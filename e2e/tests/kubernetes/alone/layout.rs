@@ -188,7 +188,7 @@ pub(super) async fn pod_identities(cluster: &Cluster) -> anyhow::Result<BTreeMap
     Ok(identities.collect())
 }
 
-pub(super) async fn psql(sandbox: &Sandbox, statement: &str) -> anyhow::Result<String> {
+pub(crate) async fn psql(sandbox: &Sandbox, statement: &str) -> anyhow::Result<String> {
     let server = "postgres://tim:timcluster@127.0.0.1/postgres";
     let arguments = ["exec", "postgresql-0", "--", "psql", server, "-c", statement];
     sandbox.kubectl(&arguments).await

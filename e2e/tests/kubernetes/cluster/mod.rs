@@ -10,6 +10,7 @@ mod deletion;
 mod fallback;
 mod federation;
 mod life;
+pub(crate) mod managed;
 mod mistakes;
 mod network;
 mod platform;
