@@ -45,6 +45,8 @@ impl Setup {
             control,
             bob,
         };
+        // This disables the reserve, whose release would flush the log.
+        it.set("innodb_file_per_table = 0");
         it.send("old").await;
         it
     }
