@@ -135,6 +135,7 @@ mod operation {
     mod failures;
     mod filled_disks;
     mod full_maintenance;
+    mod full_server_faults;
     mod gauges;
     mod idle_sessions;
     mod inputs;
