@@ -244,6 +244,7 @@ fn confirmation_shows_the_estimate_and_the_effect_of_each_option() {
         "  Throttle  5,000 rows/s",
         "  Cutover   manual, once the copy is verified and approved",
         "  Rollback  possible for 10m 0s after the cutover; then the slots are deleted from d0",
+        "  Warning   d2 shares its disk with d0, so the move frees no disk space, and needs room for the copy",
         "  Warning   cannot start yet: TIM-R112 the nodes are being updated",
     ];
     assert_eq!(start::details(&observed, &request, &options, &estimate), expected);
