@@ -17,14 +17,16 @@ pub(crate) fn row_copies(state: &ControlState) -> RowCopies {
             | Phase::Copying
             | Phase::CatchingUp
             | Phase::Verifying
-            | Phase::ReadyToCutOver
-            | Phase::CuttingOver => (&mut copies.updated_from, &plan.source),
-            Phase::Switched | Phase::RollingBack(Rollback::CatchingUp | Rollback::CuttingOver) => {
+            | Phase::ReadyToCutOver => (&mut copies.updated_from, &plan.source),
+            Phase::Switched | Phase::RollingBack(Rollback::CatchingUp) => {
                 (&mut copies.updated_from, &plan.target)
             }
-            Phase::Publishing | Phase::ClosingWindow | Phase::Joining | Phase::Cleaning => {
-                (&mut copies.frozen_in, &plan.source)
-            }
+            // Any node may open the target before the coordinator has recorded the cutover.
+            Phase::CuttingOver
+            | Phase::Publishing
+            | Phase::ClosingWindow
+            | Phase::Joining
+            | Phase::Cleaning => (&mut copies.frozen_in, &plan.source),
             Phase::RollingBack(_) | Phase::Undoing(_) => (&mut copies.frozen_in, &plan.target),
             Phase::Preparing | Phase::Dividing | Phase::Completed | Phase::Ended(_) | Phase::RolledBack => {
                 continue;
@@ -33,4 +35,28 @@ pub(crate) fn row_copies(state: &ControlState) -> RowCopies {
         databases.insert(name.clone());
     }
     copies
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn side_that_gives_up_the_range_counts_as_frozen_from_the_start_of_a_cutover() {
+        for (phase, frozen) in [
+            (Phase::ReadyToCutOver, None),
+            (Phase::CuttingOver, Some("d0")),
+            (Phase::RollingBack(Rollback::CatchingUp), None),
+            (Phase::RollingBack(Rollback::CuttingOver), Some("d1")),
+        ] {
+            let mut held = crate::repartition::example("move");
+            held.progress.phase = phase;
+            let mut state = ControlState::default();
+            state
+                .repartitions
+                .insert(held.progress.plan.operation.clone(), held);
+            let copies = row_copies(&state);
+            assert_eq!(copies.frozen_in.first().map(|name| name.as_str()), frozen);
+        }
+    }
 }
