@@ -108,7 +108,7 @@ causes! {
         reason: "DatabaseNotConfigured",
         what: "The partition map refers to a database that is not configured.",
         why: "Its entry or Secret was removed, or has not reached this node yet.",
-        meaning: "Messages for its slots are queued at the sender. No acknowledged message is lost.",
+        meaning: "Messages for its slots cannot be stored. No acknowledged message is lost.",
         remedy: "add the database and its DSN back to the configuration",
         severity: Retried,
     }
