@@ -199,6 +199,12 @@ impl Steps {
         }
     }
 
+    /// Returns whether an administrator has given up the source, by removing it from the configuration.
+    fn has_lost_source(&self, plan: &Plan) -> bool {
+        let declared = self.databases.declared();
+        declared.contains(&plan.target) && !declared.contains(&plan.source)
+    }
+
     #[tim_macros::boxed]
     async fn execute(&self, plan: &Plan, term: Term, step: &Step) -> Result<Done, StoreError> {
         if let Some(awaited) = AwaitedCommit::before(step) {
@@ -212,6 +218,14 @@ impl Steps {
                 self.state.lock().delay = Some(reason);
                 return Ok(Done::Cleaned { finished: false });
             }
+        }
+        if *step == Step::CleanSource && self.has_lost_source(plan) {
+            tracing::warn!(
+                tim.repartition.id = plan.operation.0,
+                database = %plan.source,
+                "the source was removed before its cleanup; destroy its data, which no erasure reaches"
+            );
+            return Ok(Done::Cleaned { finished: true });
         }
         let is_write_pause = self.state.lock().closed.is_some();
         if !is_write_pause

@@ -36,6 +36,7 @@ fn split_causes(causes: Vec<Cause>) -> (Option<String>, Vec<(String, String)>) {
 
 /// Converts a node's status.
 pub fn node_report(reply: StatusReply) -> NodeReport {
+    let cleaned_sources = cleaned_sources(&reply);
     let state = node_state(reply.state());
     let group = reply.control_group.unwrap_or_default();
     let map = reply.map.unwrap_or_default();
@@ -115,25 +116,32 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
                 others.map(|other| (database.name.clone(), other.clone()))
             })
             .collect(),
+        cleaned_sources,
         repartition_databases: reply
             .repartition
             .into_iter()
             .chain(reply.concurrent_repartitions)
             .flat_map(|running| [running.source_database, running.target_database])
             .collect(),
-        database_causes: reply
-            .databases
-            .into_iter()
-            .filter_map(|database| {
-                let cause = database.cause?;
-                Some(DatabaseCause {
-                    database: database.name,
-                    code: cause.code,
-                    details: cause.detail,
-                })
-            })
-            .collect(),
+        database_causes: reply.databases.into_iter().filter_map(database_cause).collect(),
     }
+}
+
+fn cleaned_sources(reply: &StatusReply) -> Vec<String> {
+    let running = reply.repartition.iter().chain(&reply.concurrent_repartitions);
+    running
+        .filter(|running| running.phase() == RepartitionPhase::Cleaning)
+        .map(|running| running.source_database.clone())
+        .collect()
+}
+
+fn database_cause(database: tim_proto::control::v1::Database) -> Option<DatabaseCause> {
+    let cause = database.cause?;
+    Some(DatabaseCause {
+        database: database.name,
+        code: cause.code,
+        details: cause.detail,
+    })
 }
 
 /// Returns the state that a node reports for another data centre, or `None` if this version does not know it.

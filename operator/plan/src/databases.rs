@@ -94,7 +94,7 @@ impl Usage<'_> {
                 .any(|report| uses(&report.repartition_databases))
                 .then(|| "the running repartition".to_owned()),
         };
-        if let Some(repartition) = repartition {
+        if let Some(repartition) = repartition.filter(|_| !self.is_lost_source(name)) {
             return Some((
                 format!("{repartition} ends, including its rollback window and cleanup"),
                 format!("tim repartition status {cluster}"),
@@ -116,6 +116,22 @@ impl Usage<'_> {
                 "tim move {cluster} --from {first} --to DATABASE, or add \"{name}\" back to spec.databases"
             ),
         ))
+    }
+
+    /// Returns whether only a cleanup uses a database, and it fails for every node. That cleanup would never
+    /// end if the database is lost, so the database may leave. In Balanced mode, deleting an entry is the
+    /// ordinary way to empty a database, and does not mean that it is lost.
+    fn is_lost_source(&self, name: &str) -> bool {
+        let is_stuck = |report: &NodeReport| {
+            report.cleaned_sources.iter().any(|source| source == name)
+                && report.database_causes.iter().any(|cause| cause.database == name)
+        };
+        let repartitions = self.repartitions.iter();
+        let users = repartitions.filter(|repartition| repartition.targets.iter().any(|used| used == name));
+        !self.cluster.spec.partitioning.mode.is_balanced()
+            && users.count() <= 1
+            && self.reports().next().is_some()
+            && self.reports().all(is_stuck)
     }
 
     /// Returns the first slot and the database of each range: from the nodes, or else from the status.

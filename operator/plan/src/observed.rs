@@ -420,6 +420,8 @@ pub struct NodeReport {
     pub shared_disks: Vec<(String, String)>,
     /// The source and target of the unfinished repartition that it knows of.
     pub repartition_databases: Vec<String>,
+    /// The sources of those that have only their cleanup left.
+    pub cleaned_sources: Vec<String>,
     /// The state of each other data centre, by name.
     pub data_centers: Vec<(String, DataCenterState)>,
     /// The number of peers in its routing table, if it serves the federation directory.

@@ -9,8 +9,8 @@ use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
 use tim_proto::control::v1::{
-    CancelRepartitionRequest, RepartitionHold, RepartitionPhase, StartRepartitionRequest,
-    UpdateRepartitionRequest,
+    CancelRepartitionRequest, RepartitionHold, RepartitionOperation, RepartitionPhase,
+    StartRepartitionRequest, UpdateRepartitionRequest,
 };
 
 const SETTINGS: &str = "[accounts.deletion]\nsettle_seconds = 1\n\
@@ -157,4 +157,32 @@ async fn erasure_resumes_a_held_cleanup_and_is_complete_only_after_it() {
     assert!(code < 300, "{body}");
     it.await_deletions(0).await;
     assert_eq!(accounts(), 0);
+}
+
+#[tim_macros::scenario]
+async fn removing_a_lost_source_ends_its_cleanup_and_the_deletions_that_wait() {
+    let mut it = Administered::start_on(TestCluster::prepare(1, &["d0", "d1"]), SETTINGS).await;
+    await_control_group(&it.cluster).await;
+    let (alice, _) = it.cluster.friends("alice", "bob").await;
+    sqlite::query(&it.cluster.directory.path().join("data/d0.db"), REFUSE_UNLISTING);
+    let mut control = operator::connect(&it.cluster, 0).await;
+    let everything = StartRepartitionRequest {
+        operation: RepartitionOperation::Move.into(),
+        ..split_request("move", 0, 0)
+    };
+    assert_eq!(start(&mut control, everything).await, None);
+    until_phase(&mut control, "move", RepartitionPhase::Cleaning).await;
+    let (code, body) = it.api("DELETE", &format!("/accounts/{alice}"), Value::Null).await;
+    assert!(code < 300, "{body}");
+    it.cluster.advance(Duration::from_secs(10)).await;
+    let (_, listed) = it.get(0, "/deletions").await;
+    assert_eq!(listed["deletions"].as_array().unwrap().len(), 1, "{listed}");
+
+    it.cluster.kill(0);
+    it.cluster.databases.remove(0);
+    it.cluster.extra = it.cluster.extra.replace("\"d0\"", "\"d1\"");
+    it.cluster.run(0).await;
+    let mut control = operator::connect(&it.cluster, 0).await;
+    until_phase(&mut control, "move", RepartitionPhase::Succeeded).await;
+    it.await_deletions(0).await;
 }

@@ -147,6 +147,29 @@ fn list_keeps_its_order_and_carries_the_layout() {
 }
 
 #[test]
+fn failing_source_may_leave_once_only_its_cleanup_is_left() {
+    for (is_cleaning, is_failing) in [(false, true), (true, false), (true, true)] {
+        let mut cluster = Cluster::new();
+        cluster.move_everything_to_d1();
+        cluster.change_reports(|report| {
+            report.repartition_databases = vec!["d0".into(), "d1".into()];
+            if is_cleaning {
+                report.cleaned_sources = vec!["d0".into()];
+            }
+            if is_failing {
+                report.database_causes = vec![tim_plan::databases::DatabaseCause {
+                    database: "d0".into(),
+                    code: "TIM-S103".into(),
+                    details: "connection refused".into(),
+                }];
+            }
+        });
+        let has_left = cluster.declare(&["d1"]) == ["d1"];
+        assert_eq!(has_left, is_cleaning && is_failing);
+    }
+}
+
+#[test]
 fn database_in_use_is_retained_until_it_is_empty_and_its_repartition_has_ended() {
     let mut cluster = Cluster::new();
     assert_eq!(cluster.declare(&["d1"]), ["d0", "d1"]);
