@@ -317,7 +317,7 @@ causes! {
         name: "repartition_filled_serving_target",
         reason: "FilledServingTarget",
         what: "The copy has filled a disk that serves chat.",
-        why: "The target ran out of space before the copy was complete. It serves other ranges, or may share its disk with a database that does.",
+        why: "The target lacked the space for the copy and for a reserve, which is at least 64 MiB on PostgreSQL. It serves other ranges, or may share its disk with a database that does.",
         meaning: "The repartition fails and deletes its copy, so that chat has space again. The source still serves the range.",
         remedy: "add space to the target or choose another one; in Balanced mode, also set its capacity in spec.databases. The operator retries the steps of a layout",
         severity: Stays,
@@ -369,7 +369,7 @@ causes! {
         what: "A database holds no slots, and nothing will move any to it.",
         why: "In Manual mode, adding a database moves no data. In Declarative mode, the layout does not name it.",
         meaning: "The cluster keeps serving from its other databases.",
-        remedy: "set spec.partitioning.mode to Balanced and remove the layout, give the database a range, or remove it from spec.databases",
+        remedy: "set spec.partitioning.mode to Balanced and remove the layout, give the database a range, or remove it from spec.databases; under TIM-R136, destroy its data first",
         severity: Stays,
     }
 

@@ -28,7 +28,7 @@ causes! {
         reason: "DatabaseUnreachable",
         what: "A database is unreachable.",
         why: "It is down, the network is blocking connections, the address is wrong, or TLS verification failed.",
-        meaning: "New messages for its slots fail with 5103, and those in flight are retried. No acknowledged message is lost, and other databases are unaffected.",
+        meaning: "If it serves slots, new messages for them fail with 5103, and those in flight are retried. No acknowledged message is lost, and other databases are unaffected.",
         remedy: "check that the database is running and accepts connections from the nodes",
         severity: Retried,
     }

@@ -228,6 +228,15 @@ impl<'a> Context<'a> {
             return None;
         }
         let unused = format!("{vacated} holds no partition");
+        if observed.told_of(vacated).any(|database| database.cause.is_some()) {
+            return Some(NextStep {
+                description: format!(
+                    "{unused}, but may still have a copy of the rows; restore it, or destroy its data before \
+                     you remove it"
+                ),
+                command: None,
+            });
+        }
         Some(if declared.added_by_command {
             NextStep {
                 description: format!("{unused}; to remove it"),
