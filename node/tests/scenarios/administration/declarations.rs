@@ -325,22 +325,28 @@ async fn equal_declarations_race_on_three_nodes_while_one_is_killed() {
         let what = ("PUT", "/api/v1/rooms/name:race");
         http::request_with(port, what, &[("Authorization", &bearer)], body.as_bytes()).await
     };
+    let data = it.cluster.directory.path().join("data");
+    let in_each_database = |sql: &str| {
+        for name in ["d0", "d1"] {
+            sqlite::query(&data.join(format!("{name}.db")), sql);
+        }
+    };
+    // This stops every request between the room and its members.
+    in_each_database(
+        "CREATE TRIGGER halfway BEFORE INSERT ON tim_room_member BEGIN SELECT RAISE(ABORT, 'refused'); END",
+    );
     let kill_halfway = async {
-        let count = loop {
-            let count = it.get(0, "/rooms/name:race").await.1["members"]
-                .as_u64()
-                .unwrap_or(0);
-            if count > 0 {
-                break count;
-            }
-            // Virtual time passes only while every task waits.
-            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
-        };
+        eventually("the room exists", async || {
+            it.get(0, "/rooms/name:race").await.0 == 200
+        })
+        .await;
         it.cluster.kill(2);
+        let count = sqlite::sum(&data, "SELECT COUNT(*) FROM tim_room_member");
+        in_each_database("DROP TRIGGER halfway");
         count
     };
     let (_, count_at_kill) = join(join_all(ports.iter().copied().map(&put)), kill_halfway).await;
-    assert!(count_at_kill < 150);
+    assert_eq!(count_at_kill, 0);
     for port in &ports[..2] {
         let succeeds = async || put(*port).await.is_ok_and(|(status, _)| status == 200);
         eventually("a repeat succeeds", succeeds).await;
