@@ -12,6 +12,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { basename, dirname, extname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, transformSync } from "esbuild";
+import { textKey } from "./web/shared/text_key.js";
+import chinese from "./web/shared/zh.js";
 
 /** Files with other extensions are not served. @type {Record<string, string>} */
 const CONTENT_TYPES = {
@@ -44,6 +46,7 @@ const STAND_INS = {
   "client.ts ./forward.ts": "conversations/lazy_forward.ts",
   "client.ts ./search.ts": "conversations/lazy_search.ts",
   "client.ts ./message_writer.ts": "shared/unused.ts",
+  "messaging.ts ./transfers.ts": "media/lazy_transfers.ts",
   "index.ts ./names.ts": "shared/unused.ts",
   "index.ts ./sign_on.ts": "shared/unused.ts",
   "app/messenger.ts ../sign_on.ts": "account/lazy_sign_on.ts",
@@ -62,6 +65,17 @@ const filesIn = (directory) =>
     entry.isDirectory() ? filesIn(join(directory, entry.name)) : [join(directory, entry.name)],
   );
 
+/** Returns the module of the translations, with hashes in place of the English texts. */
+function hashedTranslations() {
+  /** @type {Record<string, string>} */
+  const hashed = {};
+  for (const [english, translation] of Object.entries(chinese)) {
+    if (textKey(english) in hashed) throw new Error(`"${english}" has the same hash as another text: reword it`);
+    hashed[textKey(english)] = translation;
+  }
+  return `export default ${JSON.stringify(hashed)};`;
+}
+
 /** @param {Map<string, string>} additions Code to append to source files. */
 function bundle(additions = new Map()) {
   /** @param {import("esbuild").PluginBuild} plugin */
@@ -72,6 +86,7 @@ function bundle(additions = new Map()) {
       const standIn = STAND_INS[`${relative(SDK, importer)} ${path}`];
       return standIn ? { path: resolve(standIn) } : undefined;
     });
+    plugin.onLoad({ filter: /[/\\]zh\.js$/ }, () => ({ contents: hashedTranslations() }));
     plugin.onLoad({ filter: /\.[jt]s$/ }, ({ path }) => {
       const added = additions.get(relative(".", path));
       return added ? { contents: `${readFileSync(path, "utf8")}\n${added}`, loader: "default" } : undefined;

@@ -2,8 +2,6 @@
 
 import {
   type DownloadOptions,
-  get,
-  put,
   type Resumption,
   rangeOf,
   shortenName,
@@ -52,6 +50,7 @@ import { abortReason, type Bytes, clock, type Fetch, requireFetch } from "./plat
 import { Session, type SessionOptions } from "./session.ts";
 import { ShortTokens } from "./short_tokens.ts";
 import { Synchronizer } from "./synchronizer.ts";
+import { get, put } from "./transfers.ts";
 import { Command, toMillis } from "./wire.ts";
 
 const PAGE_SIZE = 100;

@@ -4,7 +4,8 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
-import { get, put, shortenName } from "../dist/attachments.js";
+import { shortenName } from "../dist/attachments.js";
+import { get, put } from "../dist/transfers.js";
 
 async function serve(context, handler) {
   const server = createServer(handler);

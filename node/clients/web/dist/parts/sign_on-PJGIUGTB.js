@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-46FWXOKX.js";import"./chunk-GK3FXBNW.js";import"./chunk-FNIZBAUP.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
