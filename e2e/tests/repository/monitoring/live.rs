@@ -28,6 +28,7 @@ use super::{DASHBOARD, alerts, items, promql, read, render, text};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const HISTORY_COMMAND: u8 = 21;
+const SPLIT_ROWS: usize = 200;
 
 /// Two local data centres and a federated cluster with one node each, stopped on drop. `chat` has every other
 /// optional feature that has metrics.
@@ -193,6 +194,18 @@ async fn add_load(server: &Server, name: &str, recipients: [&Client; 2]) -> Resu
     Ok(())
 }
 
+/// Starts a split that copies for minutes, because some metrics exist only during a copy.
+async fn start_slow_split(node: &Node, server: &Server, recipient: &Client) -> Result<()> {
+    let (sender, mut events) = log_in(server, "writer", Confirm::default()).await?;
+    tokio::spawn(async move { while events.next().await.is_some() {} });
+    for _ in 0..SPLIT_ROWS {
+        sender.send_text(recipient.node(), "hello").await?;
+    }
+    sender.close().await;
+    node.tim(&["split", "chat", "--at=1", "--rows-per-second=1", "--yes"])?;
+    Ok(())
+}
+
 struct Query {
     /// The alert, panel or variable.
     owner: String,
@@ -328,6 +341,8 @@ async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
     tokio::spawn(async move { while events.next().await.is_some() {} });
     // It never confirms, so its deliveries are resent.
     let (silent, _events) = log_in(&server, "silent", Confirm::ByApplication).await?;
+
+    start_slow_split(&node, &server, &reader).await?;
 
     // The node refuses this secret and keeps the previous one.
     std::fs::write(node.directory.path().join("webhook.secret"), "")?;
