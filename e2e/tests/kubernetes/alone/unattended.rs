@@ -58,7 +58,12 @@ async fn full_storage_grows_by_itself_while_processes_are_killed() -> anyhow::Re
         }
         ensure!(victims.next().is_none(), "not every process was killed");
         let tally = chat.end().await?;
-        ensure!(tally.refused.is_empty() && tally.unknown.is_empty(), "{tally:?}");
+        // The killed database has no standby, so its messages are refused until it has restarted.
+        let is_outage = |reason: &String| reason.starts_with("5103: TIM-S103");
+        ensure!(
+            tally.refused.iter().all(is_outage) && tally.unknown.is_empty(),
+            "{tally:?}"
+        );
 
         let object = until_there(&cluster.api, "chat", "the data fits", has_room).await?;
         check_status(&object)?;
