@@ -1,7 +1,8 @@
 //! Gives a busy node a constant budget of batches for `typing`, `read` and list syncs.
 //!
 //! These requests wait for the start of the next *cycle*, and then share one batch per database. A cycle
-//! grows with the number of databases, so batches are at least as large as with one.
+//! grows with the number of databases, so batches are at least as large as with one. Many databases take
+//! turns within the cycle, because messages would wait behind all their batches at once.
 
 use crate::time::Moment;
 
@@ -16,6 +17,9 @@ const LENGTH_MIN_MS: u64 = 50;
 /// their peers.
 const MS_PER_FURTHER_DATABASE: u64 = 150;
 const LENGTH_MAX_MS: u64 = 1_000;
+/// More databases than this take turns.
+const TOGETHER_MAX: usize = 8;
+const TURNS: u64 = 20;
 
 /// A node's recent requests, and the start of its latest cycle.
 #[derive(Debug, Default)]
@@ -64,13 +68,25 @@ impl Cycle {
         }
         self.start
     }
+
+    /// Returns when a request that arrives now may use the database with this hash, or `None` if all
+    /// databases start together, at the time that [`Self::join`] returns.
+    #[must_use]
+    pub fn turn(&self, now: Moment, databases: usize, database: u64) -> Option<Moment> {
+        if databases <= TOGETHER_MAX || !self.is_busy(now) {
+            return None;
+        }
+        let length_ms = self.length_ms(now, databases);
+        let offset_ms = database % TURNS * length_ms / TURNS;
+        Some(now.plus_ms((offset_ms + length_ms - now.0 % length_ms) % length_ms))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::placement;
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
 
     /// Returns the times and accounts of a minute of random requests.
     fn requests(accounts: u64, per_second: u64) -> impl Iterator<Item = (Moment, u64)> {
@@ -102,6 +118,29 @@ mod tests {
             }
             assert!(!cycle.is_busy(Moment(60_000 + BUSY_MS)));
         }
+    }
+
+    #[test]
+    fn many_databases_take_turns_with_one_batch_per_cycle() {
+        let mut cycle = Cycle::default();
+        let mut batches = BTreeMap::<Moment, BTreeSet<u64>>::new();
+        for (now, account) in requests(256, 900) {
+            cycle.count(now, account);
+            let database = placement::hash(format!("db-{}", account % 64).as_bytes());
+            assert_eq!(cycle.turn(now, TOGETHER_MAX, database), None);
+            if let Some(start) = cycle.turn(now, 64, database) {
+                assert!(now <= start && start.since_ms(now) < LENGTH_MAX_MS);
+                batches.entry(start).or_default().insert(database);
+            }
+        }
+        let sizes = batches.range(Moment(10_000)..Moment(50_000));
+        let sizes: Vec<usize> = sizes.map(|(_, databases)| databases.len()).collect();
+        assert!(
+            (39 * 64..=40 * 64).contains(&sizes.iter().sum::<usize>()),
+            "{sizes:?}"
+        );
+        assert!(sizes.iter().all(|&size| size <= TOGETHER_MAX), "{sizes:?}");
+        assert_eq!(cycle.turn(Moment(60_000 + BUSY_MS), 64, 1), None);
     }
 
     #[test]

@@ -124,11 +124,16 @@ impl Journal {
 
     /// Waits until a read of each journal that begins at `due` or later has ended or stalled.
     pub(crate) async fn read_at(&self, names: &[DatabaseName], due: Moment) {
+        self.read_each_at(names, |_| due).await;
+    }
+
+    /// [`Self::read_at`], with a time for each database.
+    pub(crate) async fn read_each_at(&self, names: &[DatabaseName], due: impl Fn(&DatabaseName) -> Moment) {
         let (waiter, released) = oneshot::channel();
         let waiter = Arc::new(waiter);
         for name in names {
             if let Some((follower, _)) = self.followers.borrow().get(name) {
-                follower.demand.add(due, &waiter);
+                follower.demand.add(due(name), &waiter);
             }
         }
         drop(waiter);

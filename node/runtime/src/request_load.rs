@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 use tim_core::cycle::Cycle;
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, DatabaseName};
 use tim_core::placement;
 use tim_core::time::Moment;
 
@@ -53,5 +53,11 @@ impl RequestLoad {
     /// See [`Cycle::join`].
     pub(crate) fn join(&self, databases: usize) -> Moment {
         self.0.lock().join(clock::now(), databases)
+    }
+
+    /// See [`Cycle::turn`].
+    pub(crate) fn turn(&self, databases: usize, name: &DatabaseName) -> Option<Moment> {
+        let hash = placement::hash(name.as_str().as_bytes());
+        self.0.lock().turn(clock::now(), databases, hash)
     }
 }

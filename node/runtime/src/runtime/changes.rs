@@ -28,13 +28,16 @@ impl Runtime {
             let databases = &self.databases;
             let request = self.databases.cache_version();
             names.retain(|name| request.is_some() && !databases.refuses_reads(name));
+            let turn = |name: &DatabaseName| databases.request_load.turn(databases.count(), name);
             let due = if is_paced {
-                databases.request_load.join(databases.count())
+                let last_turn = names.iter().filter_map(turn).max();
+                last_turn.unwrap_or_else(|| databases.request_load.join(databases.count()))
             } else {
                 clock::now()
             };
             let in_cycle = async {
-                self.journal.read_at(&names, due).await;
+                let due_of = |name: &DatabaseName| turn(name).map_or(due, |turn| turn.min(due));
+                self.journal.read_each_at(&names, due_of).await;
                 // Without a journal to read, nothing else waits for the cycle.
                 if let left_ms @ 1.. = due.since_ms(clock::now()) {
                     tokio::time::sleep(Duration::from_millis(left_ms)).await;
