@@ -29,11 +29,11 @@ pub(crate) mod key_state;
 pub mod keys;
 pub(crate) mod large_reads;
 pub(crate) mod latency;
+pub(crate) mod log;
 pub(crate) mod lookup;
 pub(crate) mod meter;
 pub(crate) mod model;
 pub(crate) mod packed;
-pub(crate) mod page;
 pub(crate) mod param;
 #[cfg(feature = "planted-bugs")]
 pub(crate) mod planted;

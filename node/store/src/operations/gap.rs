@@ -6,7 +6,7 @@ use tim_core::id::Seq;
 use crate::operations::load::EntriesAfter;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::page::{Allowance, MAX_ENTRIES, Piece, Reading};
+use crate::sql::log::{Allowance, MAX_ENTRIES, Piece, Reading};
 use crate::sql::store::Database;
 
 /// The result of [`entries_around`].

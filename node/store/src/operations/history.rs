@@ -15,13 +15,11 @@ use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
 use tim_core::placement;
 
-use crate::sql::admit::BY_CONVERSATION;
-use crate::sql::entity::{CONVERSATION, MESSAGE};
+use crate::sql::entity::CONVERSATION;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::page::{Allowance, MAX_ENTRIES, Piece, Reading};
-use crate::sql::schema::{LANE, REPLICATED};
-use crate::sql::statement::{KeyRows, join, key_rows};
+use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES, Piece, Reading};
+use crate::sql::schema::REPLICATED;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::{message, replica, room};
@@ -277,28 +275,18 @@ async fn search_moment(
     mut places: Vec<Seq>,
     mut search: MomentSearch,
 ) -> Result<(Seq, bool), StoreError> {
-    let key = transaction.database.keys().conversation(conversation);
-    let slot = i64::from(placement::slot(&conversation.0).0);
-    let text = format!(
-        "SELECT k.place, m.timestamp_ns, m.kind FROM {keys} {join} tim_message m ON m.slot = k.slot \
-         AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.place",
-        keys = key_rows(transaction.engine(), &BY_CONVERSATION),
-        join = join(transaction.engine()),
-    );
+    let key = transaction.database.key_of(conversation);
     let mut notices = Vec::new();
     while !places.is_empty() {
-        let mut keys = KeyRows::new();
-        for place in &places {
-            keys.row().number(place.0 as i64).number(slot).bytes(&key);
-        }
+        let wanted = Vec::from_iter(places.iter().map(|place| (key, *place)));
         let mut times = Vec::new();
-        for (place, timestamp_ns, kind) in transaction
-            .query(MESSAGE.select(), &text, vec![keys.finish()])
+        for entry in log::at(transaction, &wanted, Content::None)
             .await?
+            .into_iter()
+            .flatten()
         {
-            times.push((place, timestamp_ns));
-            let kind = EntryKind::from_code(kind);
-            notices.extend((!kind.is_some_and(EntryKind::is_message)).then_some(place));
+            times.push((entry.seq, entry.timestamp_ns));
+            notices.extend((!entry.kind().is_some_and(EntryKind::is_message)).then_some(entry.seq));
         }
         search.narrow(&places, &times);
         places = search.places();

@@ -19,7 +19,7 @@ use crate::sql::entity::CONVERSATION;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
-use crate::sql::page::{Allowance, MAX_ENTRIES, Piece, Reading};
+use crate::sql::log::{Allowance, MAX_ENTRIES, Piece, Reading};
 use crate::sql::queries::Query;
 use crate::sql::read::{StoredRelations, StoredState};
 use crate::sql::schema::{ENCRYPTED, ROOM_RELATIONS};

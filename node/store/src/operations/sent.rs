@@ -8,7 +8,7 @@ use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
-use crate::sql::page::SIZED_COLUMNS;
+use crate::sql::log::SIZED_COLUMNS;
 use crate::sql::param::{param, params};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;

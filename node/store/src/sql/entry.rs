@@ -9,7 +9,7 @@ use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
 
 use crate::sql::column::Sealed;
 use crate::sql::contents::Fields;
-use crate::sql::decode::{Length, from_columns, result_columns};
+use crate::sql::decode::{Length, from_columns};
 use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
@@ -41,29 +41,66 @@ fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, 
     serializer.serialize_bytes(bytes)
 }
 
-result_columns! {
-    /// The columns of [`crate::sql::read::ENTRY_COLUMNS`].
-    #[derive(Clone)]
-    pub(crate) struct StoredEntry {
-        seq: Seq,
-        key: RowKey,
-        code: i16,
-        timestamp_ns: i64,
-        sealed: Sealed,
-    }
+/// An entry before it is decoded.
+#[derive(Clone)]
+pub(crate) struct StoredEntry {
+    pub(crate) seq: Seq,
+    pub(crate) key: RowKey,
+    pub(crate) code: i16,
+    pub(crate) timestamp_ns: i64,
+    pub(crate) sealed: Sealed,
 }
 
-/// The columns of [`crate::sql::page::SIZED_COLUMNS`].
+/// An entry whose content may have been left out.
+#[derive(Clone)]
 pub(crate) struct SizedEntry {
     pub(crate) seq: Seq,
+    pub(crate) code: i16,
+    pub(crate) timestamp_ns: i64,
+    /// The length of its encrypted part.
     pub(crate) bytes: usize,
-    /// `None` if the entry is too large to have come with the query.
+    /// `None` if the content did not come with the query.
     pub(crate) small: Option<StoredEntry>,
 }
 
+/// The position, message key, kind and timestamp in a row.
+type RowHeader = (Seq, RowKey, i16, i64);
+
+impl StoredEntry {
+    pub(crate) fn of_row((seq, key, code, timestamp_ns): RowHeader, sealed: Sealed) -> Self {
+        Self {
+            seq,
+            key,
+            code,
+            timestamp_ns,
+            sealed,
+        }
+    }
+}
+
+impl SizedEntry {
+    pub(crate) fn of_row(header: RowHeader, sealed: Option<Sealed>, bytes: usize) -> Self {
+        let (seq, _, code, timestamp_ns) = header;
+        Self {
+            seq,
+            code,
+            timestamp_ns,
+            bytes,
+            small: sealed.map(|sealed| StoredEntry::of_row(header, sealed)),
+        }
+    }
+
+    /// Returns `None` for a kind from a newer version.
+    pub(crate) fn kind(&self) -> Option<EntryKind> {
+        EntryKind::from_code(self.code)
+    }
+}
+
+// From the columns of `ENTRY_COLUMNS` and of `SIZED_COLUMNS`.
 from_columns! {
-    SizedEntry: |(seq, key, code, timestamp_ns, sealed, Length(bytes))| as (Seq, RowKey, i16, i64, Option<Sealed>, Length) =>
-        SizedEntry { seq, bytes, small: sealed.map(|sealed| StoredEntry { seq, key, code, timestamp_ns, sealed }) };
+    StoredEntry: |(header, sealed)| as (RowHeader, Sealed) => StoredEntry::of_row(header, sealed);
+    SizedEntry: |(header, sealed, Length(bytes))| as (RowHeader, Option<Sealed>, Length) =>
+        SizedEntry::of_row(header, sealed, bytes);
 }
 
 /// A decrypted entry, with the hash that identifies its retries.

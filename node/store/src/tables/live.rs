@@ -6,20 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tim_core::conversation::{Entry, EntryKind};
+use tim_core::conversation::Entry;
 use tim_core::id::{ConversationId, Epoch, Seq};
 use tim_core::placement;
 
-use crate::sql::admit::{Admitted, BY_SEQ};
-use crate::sql::decode::{FromColumns, Length};
-use crate::sql::entity::MESSAGE;
+use crate::sql::admit::Admitted;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::page::SIZED_COLUMNS;
-use crate::sql::queries::Query;
-use crate::sql::schema::LANE;
-use crate::sql::statement::{KeyRows, join, key_rows, signed};
+use crate::sql::log::{self, Content};
+use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::room;
@@ -46,7 +42,7 @@ pub async fn is_cancelled_room(
 pub async fn are_live(database: &Database, wanted: &[Wanted]) -> Result<Vec<Admitted<bool>>, StoreError> {
     database
         .read(async |transaction| {
-            let rows = live_rows::<Seq>(transaction, wanted, "m.seq").await?.into_iter();
+            let rows = live_rows(transaction, wanted, Content::None).await?.into_iter();
             let found: Vec<_> = rows.map(|row| row.map(|row| row.is_some())).collect();
             Ok(found)
         })
@@ -75,16 +71,16 @@ async fn sizes_in(
     transaction: &mut Transaction,
     wanted: &[Wanted],
 ) -> Result<Vec<Admitted<usize>>, StoreError> {
-    let lengths = live_rows(transaction, wanted, "LENGTH(m.sealed)").await?;
-    let size = |length: Option<Length>| length.map_or(0, |length| length.0);
-    Ok(lengths.into_iter().map(|row| row.map(size)).collect())
+    let rows = live_rows(transaction, wanted, Content::None).await?;
+    let size = |entry: Option<SizedEntry>| entry.map_or(0, |entry| entry.bytes);
+    Ok(rows.into_iter().map(|row| row.map(size)).collect())
 }
 
 async fn entries_in(
     transaction: &mut Transaction,
     wanted: &[Wanted],
 ) -> Result<Vec<Admitted<Option<Entry>>>, StoreError> {
-    let rows = live_rows::<SizedEntry>(transaction, wanted, SIZED_COLUMNS).await?;
+    let rows = live_rows(transaction, wanted, Content::Small).await?;
     let mut found = Vec::with_capacity(rows.len());
     for (index, mut row) in rows.into_iter().enumerate() {
         let ((id, _), _) = &wanted[index];
@@ -99,39 +95,33 @@ async fn entries_in(
     Ok(found)
 }
 
-/// Returns a row for each live entry: its index, its kind, and `columns` of `tim_message m`.
-async fn live_rows<T: FromColumns>(
+/// Returns each entry if it is live.
+async fn live_rows(
     transaction: &mut Transaction,
     wanted: &[Wanted],
-    columns: &str,
-) -> Result<Vec<Admitted<Option<T>>>, StoreError> {
+    content: Content,
+) -> Result<Vec<Admitted<Option<SizedEntry>>>, StoreError> {
     let slots = wanted
         .iter()
         .map(|((id, _), epoch)| (placement::slot(&id.0), *epoch));
     let uses: Vec<_> = slots.collect();
     let admitted = transaction.admit(&uses, Access::Read).await?;
-    let mut keys = KeyRows::new();
-    for (index, ((id, seq), _)) in wanted.iter().enumerate() {
-        if admitted[index].is_ok() {
-            let row = keys.row().number(index as i64).number(uses[index].0.0.into());
-            row.bytes(&transaction.database.keys().conversation(id))
-                .number(signed(seq.0));
-        }
-    }
-    let query = Query::over(keys, MESSAGE.select(), || {
-        format!(
-            "SELECT k.place, m.kind AS entry_kind, {columns} FROM {keys} {join} tim_message m \
-             ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
-            keys = key_rows(transaction.engine(), &BY_SEQ),
-            join = join(transaction.engine()),
-        )
-    });
+    let indexes = Vec::from_iter((0..wanted.len()).filter(|index| admitted[*index].is_ok()));
+    let positions = Vec::from_iter(indexes.iter().map(|index| {
+        let ((id, seq), _) = &wanted[*index];
+        (transaction.database.key_of(id), *seq)
+    }));
     let mut rows = BTreeMap::new();
     let mut rooms = BTreeSet::new();
-    for (index, code, row) in transaction.fetch::<(usize, i16, T)>(query).await? {
-        if let Some(kind) = EntryKind::from_code(code).filter(|kind| kind.has_content()) {
+    for (index, entry) in indexes
+        .into_iter()
+        .zip(log::at(transaction, &positions, content).await?)
+    {
+        if let Some(entry) = entry
+            && let Some(kind) = entry.kind().filter(|kind| kind.has_content())
+        {
             rooms.extend(kind.ends_with_room().then_some(wanted[index].0.0));
-            rows.insert(index, row);
+            rows.insert(index, entry);
         }
     }
     let cancelled = cancelled_rooms(transaction, &Vec::from_iter(rooms)).await?;

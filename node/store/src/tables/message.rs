@@ -9,7 +9,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::TRIMMED;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::page::{Allowance, Piece, Reading};
+use crate::sql::log::{Allowance, Piece, Reading};
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;

@@ -15,16 +15,15 @@ use tim_core::id::{AccountId, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
 use crate::sql::column::{KeyedId, RowSlot};
-use crate::sql::decode::{Length, result_columns};
-use crate::sql::entity::{self, CONVERSATION, MESSAGE, SEGMENT_ACCOUNT};
-use crate::sql::entry::StoredEntry;
+use crate::sql::decode::result_columns;
+use crate::sql::entity::{self, CONVERSATION, SEGMENT_ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log::{self, Content, Piece};
 use crate::sql::param::{param, params};
-use crate::sql::read::ENTRY_COLUMNS;
 use crate::sql::rows::{Behind, SlotRange, condition};
-use crate::sql::schema::{LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::schema::{REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::job::KeyCursor;
@@ -199,7 +198,7 @@ async fn index_in(transaction: &mut Transaction, log: &Log) -> Result<(), StoreE
 }
 
 /// Returns the accounts whose deletion may change the entries in `(behind, until]`, their reactions or their
-/// events.
+/// events. `until` comes from [`end_of_piece`].
 pub(crate) async fn accounts_in(
     transaction: &Transaction,
     log: &Log,
@@ -211,12 +210,12 @@ pub(crate) async fn accounts_in(
     let values = |behind| key_values(log.key, &[behind, until]);
     let mut accounts = BTreeSet::new();
     let mut concerns_both = false;
-    let text =
-        format!("SELECT {ENTRY_COLUMNS} FROM tim_message m WHERE {within} AND lane = {LANE} ORDER BY seq");
-    for stored in transaction
-        .query::<StoredEntry>(MESSAGE.select(), &text, values(behind))
-        .await?
-    {
+    let piece = Piece {
+        until: Seq(until),
+        ..Piece::all_after(Seq(behind))
+    };
+    let entries = log::list(transaction, log.key, piece, SEGMENT as u32, Content::All).await?;
+    for stored in entries.into_iter().filter_map(|entry| entry.small) {
         let (entry, _) = database.hashed_entry(&log.key.1, stored)?;
         concerns_both |= !log.is_room() && entry.kind.concerns_both_parties();
         accounts.insert(entry.sender);
@@ -293,15 +292,18 @@ pub(crate) async fn end_of_piece(
     key: (Slot, RowKey),
     behind: Seq,
 ) -> Result<Option<Seq>, StoreError> {
-    let text = format!(
-        "SELECT seq, LENGTH(sealed) FROM tim_message \
-         WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? ORDER BY seq LIMIT {SEGMENT}"
+    let entries = log::list(
+        transaction,
+        key,
+        Piece::all_after(behind),
+        SEGMENT as u32,
+        Content::None,
     );
-    let values = key_values(key, &[behind.0]);
     let mut bytes = 0;
     let mut last = None;
-    for (Seq(seq), Length(length)) in transaction.query(MESSAGE.select(), &text, values).await? {
-        bytes += length as i64;
+    for entry in entries.await? {
+        let Seq(seq) = entry.seq;
+        bytes += entry.bytes as i64;
         if last.is_some_and(|Seq(last)| bytes > PAGE_BYTES || seq > last.next_multiple_of(SEGMENT)) {
             break;
         }

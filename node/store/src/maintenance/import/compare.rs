@@ -4,20 +4,18 @@
 use bytes::Bytes;
 use tim_core::conversation::import::{Change, Found, Runs};
 use tim_core::conversation::{Annotations, Entry, EntryKind};
-use tim_core::id::{AccountId, ConversationId, Epoch, MessageKey, Seq};
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_core::placement;
 
 use super::Prepared;
 use crate::sql::admit::Admitted;
 use crate::sql::entity::MESSAGE;
-use crate::sql::entry::StoredEntry;
+use crate::sql::entry::{SizedEntry, StoredEntry};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::log::{self, Content, Piece, Reading};
 use crate::sql::packed::{self, Packed};
-use crate::sql::param::param;
 use crate::sql::queries::Query;
-use crate::sql::read;
-use crate::sql::schema::LANE;
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -25,6 +23,8 @@ use crate::tables::message;
 
 /// The most positions that are returned for one [`Gap`].
 pub const GAP_MESSAGES_MAX: usize = 100;
+/// The entries that one query counts.
+const COUNTED_AT_ONCE: u32 = 4_096;
 /// More than encryption and the import's own fields add to a body. A larger row differs, and is not read.
 const OVERHEAD_BYTES_MAX: usize = 2_048;
 
@@ -81,13 +81,26 @@ fn is_outside_history(kind: EntryKind) -> bool {
 async fn count_outside_history_in(
     transaction: &mut Transaction,
     epoch: Epoch,
-    gap: Gap,
+    mut gap: Gap,
 ) -> Result<u64, StoreError> {
     transaction
         .admit_one(&gap.conversation.0, epoch, Access::Read)
         .await?;
-    let counts = entries_in(transaction, gap, is_outside_history, "COUNT(*)", "", None);
-    Ok(counts.await?.pop().unwrap_or(0))
+    let mut count = 0;
+    loop {
+        let entries = entries_in(
+            transaction,
+            gap,
+            Reading::Newest(is_outside_history),
+            COUNTED_AT_ONCE,
+        )
+        .await?;
+        count += entries.len() as u64;
+        match entries.get(COUNTED_AT_ONCE as usize - 1) {
+            Some(oldest) => gap.until = Seq(oldest.seq.0 - 1),
+            None => return Ok(count),
+        }
+    }
 }
 
 async fn newest_friend_request_in(
@@ -103,19 +116,11 @@ async fn newest_friend_request_in(
         after: Seq(0),
         until: Seq(u64::MAX),
     };
-    let is_request = |kind: EntryKind| kind == EntryKind::FriendRequest;
-    let newest = entries_in(
-        transaction,
-        all,
-        is_request,
-        "seq",
-        "ORDER BY seq DESC LIMIT 1",
-        None,
-    );
-    let Some(seq) = newest.await?.pop() else {
+    let requests = Reading::Newest(|kind| kind == EntryKind::FriendRequest);
+    let Some(newest) = entries_in(transaction, all, requests, 1).await?.pop() else {
         return Ok(None);
     };
-    message::entry_at(transaction, conversation, Seq(seq)).await
+    message::entry_at(transaction, conversation, newest.seq).await
 }
 
 async fn imported_within_in(
@@ -126,21 +131,11 @@ async fn imported_within_in(
         gaps.iter()
             .map(|(gap, epoch)| (placement::slot(&gap.conversation.0), *epoch)),
     );
-    let rest = format!("AND SUBSTR(message, 1, 4) = ? ORDER BY seq LIMIT {GAP_MESSAGES_MAX}");
     let admitted = transaction.admit(&uses, Access::Read).await?;
     let mut results = Vec::with_capacity(gaps.len());
     for (admitted, (gap, _)) in admitted.into_iter().zip(gaps) {
-        let prefix = MessageKey::IMPORTED_PREFIX.to_vec();
-        let found = entries_in(
-            transaction,
-            *gap,
-            EntryKind::is_message,
-            "seq",
-            &rest,
-            Some(prefix),
-        )
-        .await?;
-        results.push(admitted.map(|()| found.into_iter().map(Seq).collect()));
+        let found = entries_in(transaction, *gap, Reading::Imported, GAP_MESSAGES_MAX as u32).await?;
+        results.push(admitted.map(|()| found.iter().map(|entry| entry.seq).collect()));
     }
     Ok(results)
 }
@@ -158,42 +153,34 @@ pub(super) async fn sent_here_ns(
             after,
             until,
         };
-        let newest = entries_in(
-            transaction,
-            gap,
-            EntryKind::is_message,
-            "timestamp_ns",
-            "ORDER BY seq DESC LIMIT 1",
-            None,
-        );
-        if let Some(timestamp_ns) = newest.await?.pop() {
-            return Ok(timestamp_ns.cast_signed());
+        if let Some(newest) = entries_in(transaction, gap, Reading::History, 1).await?.pop() {
+            return Ok(newest.timestamp_ns);
         }
     }
     Ok(0)
 }
 
-/// Returns a numeric column of a gap's entries of some kinds. `rest` ends the statement, and may have one
-/// parameter.
+/// Lists the first entries of a gap, without their content.
 async fn entries_in(
     transaction: &Transaction,
     gap: Gap,
-    is_wanted: fn(EntryKind) -> bool,
-    column: &str,
-    rest: &str,
-    parameter: Option<Vec<u8>>,
-) -> Result<Vec<u64>, StoreError> {
-    let text = format!(
-        "SELECT {column} FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
-         AND seq > ? AND seq <= ? AND kind IN ({}) {rest}",
-        read::kinds(is_wanted),
-    );
-    let mut values = transaction.conversation_key(&gap.conversation);
-    for seq in [gap.after, gap.until] {
-        values.push(param(seq));
-    }
-    values.extend(parameter.map(sea_orm::Value::from));
-    transaction.query(MESSAGE.select(), &text, values).await
+    reading: Reading,
+    limit: u32,
+) -> Result<Vec<SizedEntry>, StoreError> {
+    let key = transaction.database.key_of(&gap.conversation);
+    let Gap { after, until, .. } = gap;
+    log::list(
+        transaction,
+        key,
+        Piece {
+            reading,
+            after,
+            until,
+        },
+        limit,
+        Content::None,
+    )
+    .await
 }
 
 /// Fills [`Found::differing`], and the keys of [`Found::annotations`].
@@ -242,13 +229,13 @@ pub(super) async fn compare_messages(
         let (place, index, entry) = wanted[packed::narrow::<usize>(number).map_err(error)?];
         let (one, found) = &mut imports[place];
         let (seq, timestamp_ns) = found.known[&entry.key];
-        let stored = StoredEntry {
+        let header = (
             seq,
-            key: entry.key.0,
-            code: packed::narrow(code).map_err(error)?,
+            entry.key.0,
+            packed::narrow(code).map_err(error)?,
             timestamp_ns,
-            sealed: packed::take(&mut sealed, length).map_err(error)?.to_vec(),
-        };
+        );
+        let stored = StoredEntry::of_row(header, packed::take(&mut sealed, length).map_err(error)?.to_vec());
         let stored = transaction.database.decrypt_entry(&one.key, stored)?;
         if stored.kind.is_message()
             && matches!(&one.import.changes[index], Change::Message { reactions, .. } if !reactions.is_empty())

@@ -7,14 +7,14 @@ use tim_core::conversation::{Entry, RoomMember};
 use tim_core::id::{AccountId, Epoch, Seq, Slot};
 use tim_core::placement;
 
-use crate::sql::entity::{self, CONVERSATION, MESSAGE, ROOM_MEMBER};
+use crate::sql::entity::{self, CONVERSATION, ROOM_MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log::{self, Content, Piece};
 use crate::sql::param::params;
-use crate::sql::read::{self, ENTRY_COLUMNS};
+use crate::sql::read;
 use crate::sql::rows::{Behind, SlotRange};
-use crate::sql::schema::LANE;
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -207,25 +207,21 @@ async fn accounts_of_chat(
     addressee: Addressee,
 ) -> Result<Option<Vec<ChangedConversation>>, StoreError> {
     let database = &transaction.database;
-    let text = format!(
-        "SELECT {ENTRY_COLUMNS} FROM tim_message m WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? \
-         ORDER BY seq LIMIT {ENTRIES_PER_QUERY}"
-    );
     let mut named = BTreeSet::new();
-    let mut after = 0_i64;
+    let mut after = Seq(0);
     for _ in 0..ENTRIES_MAX / ENTRIES_PER_QUERY {
-        let values = params![slot as i32, key, after];
-        let rows = transaction.rows(MESSAGE.select(), &text, values).await?;
-        for row in &rows {
-            after = database.decode(row)?;
-            if let Ok(stored) = database.decode(row)
-                && let Ok(entry) = database.decrypt_entry(key, stored)
-            {
+        let of = (Slot(slot as u32), *key);
+        let piece = Piece::all_after(after);
+        let rows = log::list(transaction, of, piece, ENTRIES_PER_QUERY as u32, Content::All).await?;
+        let is_last = rows.len() < ENTRIES_PER_QUERY;
+        for row in rows {
+            after = row.seq;
+            if let Some(Ok(entry)) = row.small.map(|stored| database.decrypt_entry(key, stored)) {
                 named.extend(addressee(&entry).into_iter().chain([entry.sender]));
             }
         }
         let found = chat_among(database, &named, key);
-        if found.is_some() || rows.len() < ENTRIES_PER_QUERY {
+        if found.is_some() || is_last {
             return Ok(found);
         }
     }

@@ -8,9 +8,10 @@ use tim_core::id::{Seq, Version};
 
 use super::Prepared;
 use super::load::{Target, targets_at};
-use super::write::rewritten_row;
+use super::write::replacement;
 use crate::sql::entity;
 use crate::sql::error::StoreError;
+use crate::sql::log::{self, Replacement};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::annotation::{self, AnnotationRow};
@@ -35,7 +36,7 @@ pub(super) struct AnnotationWrites {
     /// The index rows of reactions to older messages of rooms.
     segments: Vec<entity::SegmentAccount>,
     /// The messages with the content of their latest edit.
-    edited: Vec<entity::Message>,
+    edited: Vec<Replacement>,
     large_edits: Vec<LargeEdit>,
     /// The stored edits and reactions to erase by conversation index and `seq`, with the conversation's new
     /// version.
@@ -108,7 +109,7 @@ impl AnnotationWrites {
         let Some(message) = &target.small else {
             let target = Target {
                 known: target.known.clone(),
-                client_key: target.client_key,
+                form: target.form,
                 tombstone: target.tombstone.clone(),
                 small: None,
                 annotations: None,
@@ -123,7 +124,7 @@ impl AnnotationWrites {
         };
         if let Some(entry) = database.edited(message, edit) {
             self.edited
-                .push(rewritten_row(database, one, target, &entry, version)?);
+                .push(replacement(database, one, target, &entry, version)?);
         }
         Ok(())
     }
@@ -144,7 +145,7 @@ pub(super) async fn write_annotated(
         for (index, edit) in targets_at(transaction, prepared, chunk).await? {
             let version = writes.erased_edits.get(&(index, edit.known.seq));
             if let Some(version) = version.filter(|_| edit.known.kind != EntryKind::Tombstone) {
-                rewritten.push(rewritten_row(
+                rewritten.push(replacement(
                     &transaction.database,
                     &prepared[index],
                     &edit,
@@ -154,7 +155,7 @@ pub(super) async fn write_annotated(
             }
         }
     }
-    transaction.upsert(rewritten).await?;
+    log::replace(transaction, rewritten).await?;
     for large in writes.large_edits {
         merge_large_edit(transaction, &prepared[large.index], &large).await?;
     }
@@ -172,6 +173,6 @@ async fn merge_large_edit(
     let Some(entry) = message.and_then(|message| transaction.database.edited(&message, &large.edit)) else {
         return Ok(());
     };
-    let row = rewritten_row(&transaction.database, one, &large.target, &entry, large.version)?;
-    transaction.upsert(vec![row]).await
+    let row = replacement(&transaction.database, one, &large.target, &entry, large.version)?;
+    log::replace(transaction, vec![row]).await
 }

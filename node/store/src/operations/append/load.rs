@@ -12,7 +12,7 @@ use tim_federation::presented_accounts;
 
 use super::Prepared;
 use super::events::{event_query, known_events};
-use crate::sql::admit::{Admitted, BY_CONVERSATION, BY_SEQ};
+use crate::sql::admit::{Admitted, BY_CONVERSATION};
 use crate::sql::column::Sealed;
 use crate::sql::dsn::Engine;
 use crate::sql::entity::{CONVERSATION, MEMBER, MESSAGE, REPLICA};
@@ -20,12 +20,12 @@ use crate::sql::entry::{SizedEntry, StoredEntry};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
-use crate::sql::page::{SIZED_COLUMNS, SMALL_BYTES};
+use crate::sql::log::{self, Form, SIZED_COLUMNS, SMALL_BYTES};
 use crate::sql::projection::{Projection, Selected};
 use crate::sql::queries::Query;
 use crate::sql::read;
-use crate::sql::schema::{ENCRYPTED, LANE, REPLICATED, SIGNED};
-use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows, signed};
+use crate::sql::schema::{ENCRYPTED, REPLICATED, SIGNED};
+use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::sql::transaction::Transaction;
 use crate::tables::{annotation, key_epoch, message, replica, room};
 
@@ -59,7 +59,7 @@ pub(super) fn at<T>(values: &ByPlace<Vec<T>>, place: usize) -> &[T] {
 /// A message that may be erased or annotated.
 pub(super) struct Target {
     pub(super) known: KnownEntry,
-    pub(super) client_key: Option<RowKey>,
+    pub(super) form: Form,
     /// The entry without its body.
     pub(super) tombstone: Entry,
     /// The whole entry if it is small. A batch of small submissions can name hundreds of large ones.
@@ -443,32 +443,20 @@ pub(super) async fn targets_at(
     prepared: &[Prepared<'_>],
     wanted: &[(usize, Seq)],
 ) -> Result<Vec<(usize, Target)>, StoreError> {
-    let mut keys = KeyRows::new();
-    for (place, seq) in wanted {
-        keys.row()
-            .number(*place as i64)
-            .number(i64::from(prepared[*place].slot.0))
-            .bytes(&prepared[*place].conversation)
-            .number(signed(seq.0));
-    }
-    let query = Query::over(keys, MESSAGE.select(), || {
-        format!(
-            "SELECT k.place, {SIZED_COLUMNS}, m.client_key, a.sealed, a.version FROM {keys} {join} tim_message m \
-             ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq \
-             LEFT JOIN tim_annotation a ON a.slot = m.slot AND a.conversation = m.conversation AND a.seq = m.seq",
-            keys = key_rows(transaction.engine(), &BY_SEQ),
-            join = join(transaction.engine()),
-        )
-    });
-    let rows: Vec<(usize, SizedEntry, _)> = transaction.fetch(query).await?;
-    let mut targets = Vec::with_capacity(rows.len());
-    for (place, sized, rest) in rows {
-        let one = &prepared[place];
-        if let Some(stored) = transaction.stored_entry(&one.batch.conversation, sized).await? {
-            targets.push((
-                place,
-                decode_target(transaction, &one.conversation, stored, rest)?,
-            ));
+    let position =
+        |(place, seq): &(usize, Seq)| ((prepared[*place].slot, prepared[*place].conversation), *seq);
+    let positions = Vec::from_iter(wanted.iter().map(position));
+    let mut targets = Vec::with_capacity(wanted.len());
+    for ((place, _), found) in wanted
+        .iter()
+        .zip(log::annotated_at(transaction, &positions).await?)
+    {
+        let one = &prepared[*place];
+        if let Some((sized, form, annotations)) = found
+            && let Some(stored) = transaction.stored_entry(&one.batch.conversation, sized).await?
+        {
+            let target = decode_target(transaction, &one.conversation, stored, form, annotations)?;
+            targets.push((*place, target));
         }
     }
     Ok(targets)
@@ -478,7 +466,8 @@ fn decode_target(
     transaction: &Transaction,
     conversation: &RowKey,
     stored: StoredEntry,
-    (client_key, annotations): (Option<RowKey>, Option<(Sealed, i64)>),
+    form: Form,
+    annotations: Option<(Sealed, i64)>,
 ) -> Result<Target, StoreError> {
     let (mut known, entry) = transaction.database.known_entry(conversation, stored)?;
     known.body = None;
@@ -491,7 +480,7 @@ fn decode_target(
     };
     Ok(Target {
         known,
-        client_key,
+        form,
         tombstone: entry.erased(),
         small: (entry.body.len() <= SMALL_BYTES).then_some(entry),
         annotations,

@@ -13,6 +13,7 @@ use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::error::StoreError;
 use crate::sql::index_row::IndexRow;
 use crate::sql::invalidations::CONVERSATION_KINDS;
+use crate::sql::log::{self, Replacement};
 use crate::sql::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::state_cache::Cached;
 use crate::sql::store::Database;
@@ -28,7 +29,7 @@ pub(super) struct Writes {
     first: Vec<entity::Conversation>,
     again: Vec<entity::Conversation>,
     entries: Vec<entity::Message>,
-    tombstones: Vec<entity::Message>,
+    tombstones: Vec<Replacement>,
     rooms: Vec<entity::Room>,
     indexed: Vec<IndexRow>,
     members: Vec<entity::RoomMember>,
@@ -181,8 +182,7 @@ impl Writes {
         Ok(())
     }
 
-    /// Adds the tombstones of erased entries. Each row is rewritten whole, so that a repartition records the
-    /// change.
+    /// Adds the tombstones of erased entries.
     pub(super) fn erase(
         &mut self,
         database: &Database,
@@ -201,7 +201,7 @@ impl Writes {
             let Some(target) = targets.iter().find(|target| target.known.seq == *erased) else {
                 continue;
             };
-            self.tombstones.push(rewritten_row(
+            self.tombstones.push(replacement(
                 database,
                 one,
                 target,
@@ -222,26 +222,17 @@ pub(super) fn stored_relations(state: &ConversationState) -> i16 {
     relations | read::flags(state)
 }
 
-/// Returns the row that replaces the kind and the body of a stored entry.
-pub(super) fn rewritten_row(
+/// Replaces the kind and the body of a stored entry.
+pub(super) fn replacement(
     database: &Database,
     one: &Prepared<'_>,
     target: &Target,
     entry: &Entry,
     version: Version,
-) -> Result<entity::Message, StoreError> {
-    Ok(entity::Message {
-        slot: RowSlot(one.slot),
-        conversation: KeyedId(one.conversation),
-        lane: LANE,
-        seq: target.known.seq.0 as i64,
-        message: KeyedId(target.known.key.0),
-        client_key: target.client_key.map(KeyedId),
-        kind: entry.kind.to_code(),
-        timestamp_ns: target.known.timestamp_ns,
-        sealed: database.seal_decided(&one.conversation, entry, target.known.content_hash)?,
-        version: version.0 as i64,
-    })
+) -> Result<Replacement, StoreError> {
+    let key = (one.slot, one.conversation);
+    let content = (entry, target.known.content_hash);
+    Replacement::new(database, key, target.form, content, version.0 as i64)
 }
 
 /// Writes the rest of a commit whose conversations are updated already, and whose entries are known to be
@@ -287,7 +278,7 @@ pub(super) async fn write_appended(transaction: &mut Transaction, writes: Writes
     }
     push::write_notices(transaction, writes.notices).await?;
     if !writes.tombstones.is_empty() {
-        transaction.upsert(writes.tombstones).await?;
+        log::replace(transaction, writes.tombstones).await?;
     }
     write_events(transaction, writes.replication).await
 }

@@ -3,14 +3,13 @@
 use tim_core::conversation::{ConversationState, Entry, EntryKind, EventRecord, SentMessages};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot, Version};
 
-use crate::sql::column::KeyedId;
 use crate::sql::entity;
-use crate::sql::entry::StoredEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log::{self, Replacement, Rewritable};
 use crate::sql::param::params;
-use crate::sql::schema::{LANE, ROOM_RELATIONS};
+use crate::sql::schema::ROOM_RELATIONS;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::job::KeyCursor;
@@ -136,34 +135,32 @@ async fn entries_in(
         finish_erasure(transaction, conversation, deletion, &(state, is_room)).await?;
         return Ok(None);
     };
-    let clauses =
-        &format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ? AND seq <= ? ORDER BY seq");
-    let values = segment::key_values(key, &[behind.0, until.0]);
-    let rows: Vec<entity::Message> = transaction.find_where(clauses, values).await?;
     let mut changed = Vec::new();
+    let mut erased = Vec::new();
     let mut erases_content = false;
-    for row in rows {
-        let kind = EntryKind::from_code(row.kind);
+    for old in log::rewritable_within(transaction, key, (behind, until)).await? {
+        let seq = old.stored.seq;
+        let kind = EntryKind::from_code(old.stored.code);
         let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);
-        let erased = erased_row(transaction, row, state.version, change)?;
-        // Revokes count too, because an offline device then never receives them.
-        erases_content |= erased.is_some() && kind.is_some_and(EntryKind::is_by_participant);
-        changed.extend(erased);
+        if let Some(replacement) = replacement(transaction, key, old, state.version, change)? {
+            // Revokes count too, because an offline device then never receives them.
+            erases_content |= kind.is_some_and(EntryKind::is_by_participant);
+            changed.push(replacement);
+            erased.push(seq);
+        }
     }
     if erases_content {
         erasure_marker::change(transaction, conversation, &deletion.account, until).await?;
     }
     let mut orphans = Vec::new();
     if deletion.sent == SentMessages::Erased {
-        let seq = |row: &entity::Message| Seq(row.seq.unsigned_abs());
-        let erased: Vec<Seq> = changed.iter().map(seq).collect();
         let of = (key.0, &key.1);
         orphans = annotation::scrub(transaction, of, (behind, until), deletion, &erased).await?;
     }
     if !changed.is_empty() {
         replace_entries(transaction, changed).await?;
     }
-    erase_reactions(transaction, conversation, &orphans, state.version).await?;
+    erase_reactions(transaction, key, &orphans, state.version).await?;
     if state.replica.is_some() {
         scrub_events(transaction, conversation, (behind, until), &|record| {
             record.without_account(&deletion.account)
@@ -180,27 +177,19 @@ async fn entries_in(
 /// Erases the reactions among the entries at `places`.
 async fn erase_reactions(
     transaction: &mut Transaction,
-    conversation: &ConversationId,
+    key: (Slot, RowKey),
     places: &[Seq],
     version: Version,
 ) -> Result<(), StoreError> {
     let kinds = [EntryKind::Reaction, EntryKind::RoomReaction].map(EntryKind::to_code);
     for places in places.chunks(REACTIONS_PER_QUERY) {
-        let clauses = format!(
-            "slot = ? AND conversation = ? AND lane = {LANE} AND kind IN ({}, {}) AND seq IN ({})",
-            kinds[0],
-            kinds[1],
-            ["?"; REACTIONS_PER_QUERY].join(", "),
-        );
-        let mut values = transaction.conversation_key(conversation);
-        // Repeating places keeps the statement's text constant.
-        let places = places.iter().cycle().take(REACTIONS_PER_QUERY);
-        values.extend(places.map(|seq| sea_orm::Value::from(seq.0 as i64)));
         let mut erased = Vec::new();
-        for row in transaction.find_where(&clauses, values).await? {
-            erased.extend(erased_row(transaction, row, version, |entry| {
-                Some(entry.erased())
-            })?);
+        for old in log::rewritable_at(transaction, key, places).await? {
+            if kinds.contains(&old.stored.code) {
+                erased.extend(replacement(transaction, key, old, version, |entry| {
+                    Some(entry.erased())
+                })?);
+            }
         }
         replace_entries(transaction, erased).await?;
     }
@@ -210,10 +199,10 @@ async fn erase_reactions(
 /// The entries are not new, so no session has to look for them.
 async fn replace_entries(
     transaction: &mut Transaction,
-    rows: Vec<entity::Message>,
+    replacements: Vec<Replacement>,
 ) -> Result<(), StoreError> {
     transaction.written.report(&[tim_core::journal::Kind::Entries]);
-    transaction.upsert(rows).await
+    log::replace(transaction, replacements).await
 }
 
 pub(super) async fn scrub_events(
@@ -242,39 +231,23 @@ pub(super) async fn scrub_events(
     transaction.update(changed).await
 }
 
-fn erased_row(
+fn replacement(
     transaction: &Transaction,
-    row: entity::Message,
+    key: (Slot, RowKey),
+    old: Rewritable,
     conversation_version: Version,
     change: impl Fn(&Entry) -> Option<Entry>,
-) -> Result<Option<entity::Message>, StoreError> {
-    let stored = StoredEntry {
-        seq: Seq(row.seq.unsigned_abs()),
-        key: row.message.0,
-        code: row.kind,
-        timestamp_ns: row.timestamp_ns,
-        sealed: row.sealed,
-    };
-    let (entry, content_hash) = transaction.database.hashed_entry(&row.conversation.0, stored)?;
+) -> Result<Option<Replacement>, StoreError> {
+    let (entry, content_hash) = transaction.database.hashed_entry(&key.1, old.stored)?;
     let Some(left) = change(&entry) else {
         return Ok(None);
     };
-    // The client key derives from the sender, so it is removed with the sender.
-    let is_nobodys = left.sender != entry.sender;
-    let hash = if is_nobodys {
-        Default::default()
-    } else {
+    // The hash would identify what a deleted account has sent.
+    let hash = if left.sender == entry.sender {
         content_hash
+    } else {
+        Default::default()
     };
-    Ok(Some(entity::Message {
-        message: KeyedId(left.key.0),
-        client_key: row.client_key.filter(|_| !is_nobodys),
-        kind: left.kind.to_code(),
-        timestamp_ns: left.timestamp_ns,
-        sealed: transaction
-            .database
-            .seal_decided(&row.conversation.0, &left, hash)?,
-        version: (conversation_version.0 as i64).max(row.version + 1),
-        ..row
-    }))
+    let version = (conversation_version.0 as i64).max(old.version + 1);
+    Replacement::new(&transaction.database, key, old.form, (&left, hash), version).map(Some)
 }

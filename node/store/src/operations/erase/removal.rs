@@ -8,13 +8,13 @@ use crate::operations::signed_content;
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{
     self, ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION,
-    KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, MESSAGE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
+    KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
     ROOM_MEMBER, SEGMENT_ACCOUNT, SEGMENT_PROGRESS, TRIMMED,
 };
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
+use crate::sql::log::{self, Content, Piece};
 use crate::sql::param::{param, params};
-use crate::sql::schema::LANE;
 use crate::sql::statement::Cell;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -184,16 +184,14 @@ async fn remove_conversation_in(
     {
         return Ok(Removal::Some);
     }
-    let key = || transaction.conversation_key(conversation);
-    let text = format!(
-        "SELECT MAX(seq) FROM (SELECT seq FROM tim_message WHERE slot = ? AND conversation = ? AND lane = {LANE} \
-         ORDER BY seq LIMIT {PAGE_ENTRIES}) oldest"
-    );
-    let last: Option<Option<i64>> = transaction.first(MESSAGE.select(), &text, key()).await?;
-    if let Some(last) = last.flatten() {
-        delete_entries(transaction, conversation, last).await?;
-        let slot = placement::slot(&conversation.0);
-        let key = database.keys().conversation(conversation);
+    let (slot, key) = database.key_of(conversation);
+    let all = Piece::all_after(Seq(0));
+    if let Some(last) = log::list(transaction, (slot, key), all, PAGE_ENTRIES, Content::None)
+        .await?
+        .pop()
+    {
+        log::delete_through(transaction, (slot, key), last.seq).await?;
+        let last = last.seq.0.cast_signed();
         annotation::delete(transaction, slot, &key, last).await?;
         if state.replica.is_some() {
             replica::delete_events(transaction, slot, &key, last).await?;
@@ -208,14 +206,12 @@ async fn remove_conversation_in(
         transaction.upsert(vec![trimmed]).await?;
         return Ok(Removal::Some);
     }
+    let key = || transaction.conversation_key(conversation);
     if is_signed && signed_event::delete(transaction, conversation).await? == Removal::Some {
         return Ok(Removal::Some);
     }
     if state.key_epoch != 0 {
-        let of = (
-            placement::slot(&conversation.0),
-            database.keys().conversation(conversation),
-        );
+        let of = transaction.database.key_of(conversation);
         if grant::delete(transaction, of, "1 = 1", Vec::new()).await? == Removal::Some {
             return Ok(Removal::Some);
         }
@@ -250,16 +246,4 @@ async fn remove_conversation_in(
             .await?;
     }
     Ok(Removal::Done)
-}
-
-/// Deletes the entries up to a position, and returns their number.
-async fn delete_entries(
-    transaction: &Transaction,
-    conversation: &ConversationId,
-    up_to: i64,
-) -> Result<u64, StoreError> {
-    let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?");
-    let mut values = transaction.conversation_key(conversation);
-    values.push(param(up_to));
-    transaction.delete_where(&MESSAGE, &condition, values).await
 }

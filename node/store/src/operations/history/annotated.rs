@@ -2,26 +2,16 @@
 //!
 //! Both are read on one connection, so a request that waits for the database holds no message.
 
-use std::collections::BTreeMap;
-
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
-use tim_core::placement;
 
 use super::events::place_of_mid;
 use super::{HistoryQuery, LEAST_MESSAGES, visible_page_in};
-use crate::sql::admit::BY_SEQ;
-use crate::sql::decode::{FromColumns, Length};
-use crate::sql::entity::MESSAGE;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::page::{Allowance, MAX_ENTRIES, SIZED_COLUMNS};
-use crate::sql::queries::Query;
-use crate::sql::read::kinds;
-use crate::sql::schema::LANE;
-use crate::sql::statement::{KeyRows, join, key_rows, signed};
+use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::annotation::{self, Annotated, Prefetched};
@@ -158,44 +148,37 @@ pub async fn existing_messages(
         transaction
             .admit_one(&conversation.0, epoch, Access::Read)
             .await?;
-        select_messages::<Length>(transaction, conversation, visibility, mids, "LENGTH(m.sealed)").await
+        select_messages(transaction, conversation, visibility, mids, Content::None).await
     });
     Ok(sizes.await?.into_iter().map(|(mid, _)| mid).collect())
 }
 
-/// Returns `columns` of the visible messages among `mids`, in order.
-async fn select_messages<T: FromColumns>(
+/// Returns the visible messages among `mids`, in order.
+async fn select_messages(
     transaction: &Transaction,
     conversation: &ConversationId,
     visibility: &Visibility,
     mids: &[Mid],
-    columns: &str,
-) -> Result<Vec<(Mid, T)>, StoreError> {
-    let slot = placement::slot(&conversation.0);
-    let key = transaction.database.keys().conversation(conversation);
-    let mut keys = KeyRows::new();
-    for (index, &mid) in (0..).zip(mids) {
+    content: Content,
+) -> Result<Vec<(Mid, SizedEntry)>, StoreError> {
+    let key = transaction.database.key_of(conversation);
+    let mut visible = Vec::new();
+    let mut wanted = Vec::new();
+    for &mid in mids {
         if let Some(seq) = place_of_mid(transaction, conversation, mid).await?
             && visibility.shows_at(seq, mid)
         {
-            keys.row()
-                .number(index)
-                .number(slot.0.into())
-                .bytes(&key)
-                .number(signed(seq.0));
+            visible.push(mid);
+            wanted.push((key, seq));
         }
     }
-    let query = Query::over(keys, MESSAGE.select(), || {
-        format!(
-            "SELECT k.place, {columns} FROM {keys} {join} tim_message m ON m.slot = k.slot \
-             AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq AND m.kind IN ({kinds})",
-            keys = key_rows(transaction.engine(), &BY_SEQ),
-            join = join(transaction.engine()),
-            kinds = kinds(EntryKind::is_message),
-        )
-    });
-    let found: BTreeMap<usize, T> = BTreeMap::from_iter(transaction.fetch(query).await?);
-    Ok(found.into_iter().map(|(index, row)| (mids[index], row)).collect())
+    let found = visible
+        .into_iter()
+        .zip(log::at(transaction, &wanted, content).await?);
+    let found = found.filter_map(|(mid, entry)| Some((mid, entry?)));
+    Ok(found
+        .filter(|(_, entry)| entry.kind().is_some_and(EntryKind::is_message))
+        .collect())
 }
 
 async fn messages_by_mid_in(
@@ -205,8 +188,7 @@ async fn messages_by_mid_in(
     mids: &[Mid],
     max_bytes: usize,
 ) -> Result<(Vec<Entry>, bool), StoreError> {
-    let mut rows =
-        select_messages::<SizedEntry>(transaction, conversation, visibility, mids, SIZED_COLUMNS).await?;
+    let mut rows = select_messages(transaction, conversation, visibility, mids, Content::Small).await?;
     let allowance = Allowance {
         entries: MAX_ENTRIES,
         bytes: max_bytes,

@@ -9,7 +9,7 @@ use super::HistoryQuery;
 use crate::sql::entity::EVENT;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
-use crate::sql::page::{Allowance, Page, SMALL_BYTES};
+use crate::sql::log::{Allowance, Page, SMALL_BYTES};
 use crate::sql::param::{param, params};
 use crate::sql::schema::LANE;
 use crate::sql::statement::{KeyRows, join, signed};

@@ -8,7 +8,7 @@ use super::HistoryQuery;
 use super::events::{event_filter, filtered_event_page};
 use super::walk::MOST_PLACES;
 use crate::sql::error::StoreError;
-use crate::sql::page::{Allowance, Page, Piece, Reading};
+use crate::sql::log::{Allowance, Page, Piece, Reading};
 use crate::sql::transaction::Transaction;
 use crate::tables::message;
 

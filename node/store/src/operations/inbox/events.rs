@@ -11,7 +11,7 @@ use super::recent::{BYTES_MAX, PAGES_MAX, REQUEST_WIDTH, Recent};
 use crate::sql::entity::EVENT;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
-use crate::sql::page::SMALL_BYTES;
+use crate::sql::log::SMALL_BYTES;
 use crate::sql::param::params;
 use crate::sql::schema::LANE;
 use crate::sql::statement::{join, signed};

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use sea_orm::DbErr;
 use tim_core::conversation::import::Runs;
 use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, Mid, Seq};
@@ -14,15 +13,10 @@ use tim_core::inbox::{LoggedEvent, MAX_UNREAD, Scan};
 use super::details::{Preview, Target};
 use super::events::{count_events, open_request};
 use crate::operations::history;
-use crate::sql::dsn::Engine;
-use crate::sql::entity::MESSAGE;
 use crate::sql::entry::StoredEntry;
 use crate::sql::error::StoreError;
-use crate::sql::packed::{Packed, Unpacked, narrow, take, take_key};
-use crate::sql::page::{Allowance, Page, Piece, Reading, SMALL_BYTES};
-use crate::sql::queries::Query;
-use crate::sql::schema::LANE;
-use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
+use crate::sql::log::{self, Allowance, Page, Piece, Reading};
+use crate::sql::statement::KeyRows;
 use crate::sql::transaction::Transaction;
 use crate::tables::{message, room};
 
@@ -40,16 +34,6 @@ const PAGE_WIDTH: u64 = 1_000;
 const PAGE_BYTES: usize = 1 << 20;
 /// A scan stops after this many bytes, and so does a call after the scan that exceeds them.
 pub(super) const BYTES_MAX: usize = 16 << 20;
-
-const _: () = assert!(SMALL_BYTES == 8192);
-
-const COLUMNS: Packed<5, 2> = Packed {
-    numbers: ["k.place", "m.seq", "m.kind", "m.timestamp_ns", "LENGTH(m.sealed)"],
-    bytes: [
-        "m.message",
-        "CASE WHEN LENGTH(m.sealed) <= 8192 THEN m.sealed END",
-    ],
-};
 
 /// The scan of one conversation.
 pub(super) struct Recent<'a, P> {
@@ -157,35 +141,6 @@ pub(super) struct Found {
     seq: Seq,
     /// `None` if it is large.
     row: Option<StoredEntry>,
-}
-
-fn unpack(Unpacked { rows, bytes }: Unpacked<5, 2>) -> Result<Vec<Found>, DbErr> {
-    let mut keys = &bytes[0][..];
-    let mut sealed = &bytes[1][..];
-    let mut found = Vec::with_capacity(rows.len());
-    for [index, seq, code, timestamp_ns, length] in rows {
-        let index = narrow(index)?;
-        let seq = Seq(narrow(seq)?);
-        let key = take_key(&mut keys)?;
-        let row = if length <= SMALL_BYTES as i64 {
-            Some(StoredEntry {
-                seq,
-                key,
-                code: narrow(code)?,
-                timestamp_ns,
-                sealed: take(&mut sealed, length)?.to_vec(),
-            })
-        } else {
-            None
-        };
-        found.push(Found {
-            index,
-            kind: EntryKind::from_code(narrow(code)?),
-            seq,
-            row,
-        });
-    }
-    Ok(found)
 }
 
 fn newest_range(target: &Target<'_>) -> (Seq, Seq) {
@@ -385,42 +340,16 @@ async fn query_ranges(
     ranges: &[Range],
     kinds: &[EntryKind],
 ) -> Result<Vec<Found>, StoreError> {
-    // MariaDB would read the whole conversation to join a range, so there every position is its own key row.
-    let (step, within) = match transaction.engine() {
-        Engine::MySql => (1, "m.seq = k.low"),
-        Engine::Postgres | Engine::Sqlite => (usize::MAX, "m.seq BETWEEN k.low AND k.high"),
-    };
-    let mut keys = KeyRows::new();
-    for (index, (after, until)) in ranges {
-        for low in (after.0 + 1..=until.0).step_by(step) {
-            let row = targets[*index].key_row(&mut keys, *index);
-            row.number(low as i64).number(until.0 as i64);
-        }
-    }
-    let columns = [
-        KeyColumn::Number("place"),
-        KeyColumn::Number("slot"),
-        KeyColumn::Bytes("conversation"),
-        KeyColumn::Number("low"),
-        KeyColumn::Number("high"),
-    ];
-    let query = Query::over(keys, MESSAGE.select(), || {
-        let codes: Vec<_> = kinds.iter().map(|kind| kind.to_code().to_string()).collect();
-        let of_kinds = match kinds {
-            [] => String::new(),
-            _ => format!(" AND m.kind IN ({})", codes.join(", ")),
-        };
-        format!(
-            "SELECT {selected} FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \
-             AND m.lane = {LANE} AND {within}{of_kinds}",
-            selected = COLUMNS.list(transaction.engine()),
-            keys = key_rows(transaction.engine(), &columns),
-            join = join(transaction.engine()),
-        )
+    let of_log = |(index, range): &Range| ((targets[*index].slot, targets[*index].key), *range);
+    let wanted: Vec<log::Range> = ranges.iter().map(of_log).collect();
+    let found = log::within(transaction, &wanted, kinds).await?.into_iter();
+    let found = found.map(|(range, entry)| Found {
+        index: ranges[range].0,
+        kind: entry.kind(),
+        seq: entry.seq,
+        row: entry.small,
     });
-    let rows = transaction.rows_found(query).await?;
-    let found = COLUMNS.read(transaction.engine(), &rows).and_then(unpack);
-    found.map_err(|error| transaction.database.error(error))
+    Ok(found.collect())
 }
 
 /// Finishes one scan and returns the bytes that it has read.

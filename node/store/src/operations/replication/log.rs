@@ -21,7 +21,7 @@ use crate::sql::entry::StoredEntry;
 use crate::sql::error::{Retry, StoreError};
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
-use crate::sql::page::SMALL_BYTES;
+use crate::sql::log::SMALL_BYTES;
 use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::schema::LANE;

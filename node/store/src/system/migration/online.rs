@@ -63,7 +63,7 @@ pub const STEPS: &[Step] = &[
         change: Change::PostgresPartialIndex {
             name: "tim_message_notice",
             columns: "slot, conversation, lane, seq",
-            condition: crate::sql::page::OUTSIDE_HISTORY,
+            condition: crate::sql::log::OUTSIDE_HISTORY,
         },
     },
 ];

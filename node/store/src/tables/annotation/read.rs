@@ -13,18 +13,15 @@ use super::decrypt;
 use crate::sql::admit::{Admitted, BY_SEQ};
 use crate::sql::column::Sealed;
 use crate::sql::decode::Length;
-use crate::sql::entity::{self, ANNOTATION, MESSAGE};
-use crate::sql::entry::StoredEntry;
+use crate::sql::entity::{self, ANNOTATION};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
-use crate::sql::page::{MAX_ENTRIES, SMALL_BYTES};
+use crate::sql::log::{self, Content, MAX_ENTRIES, SMALL_BYTES};
 use crate::sql::queries::Query;
-use crate::sql::schema::LANE;
 use crate::sql::statement::{KeyRows, join, key_rows, signed};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::message;
 
 /// The number of messages that are read whatever their size, as in a page of history.
 const MESSAGES_MIN: usize = 2;
@@ -243,17 +240,22 @@ async fn add_edits(
     max_bytes: usize,
     least: usize,
 ) -> Result<(), StoreError> {
-    let rows = transaction.fetch(edit_query(transaction, messages)).await?;
-    let mut rows: HashMap<usize, Option<StoredEntry>> = HashMap::from_iter(rows);
+    let edit_of = |(index, message): (usize, &Message)| {
+        let seq = message.annotated.annotations.latest_edit()?;
+        Some((index, ((message.slot, message.conversation), seq)))
+    };
+    let (indexes, wanted): (Vec<_>, Vec<_>) = messages.iter().enumerate().filter_map(edit_of).unzip();
+    let found = log::at(transaction, &wanted, Content::Small).await?;
+    let mut rows: HashMap<_, _> = indexes.into_iter().zip(found).collect();
     let mut count = 0;
     let mut bytes = 0;
     while count < messages.len() && (count < least || bytes <= max_bytes) {
         let message = &mut messages[count];
-        if let (Some(row), Some(seq)) = (rows.remove(&count), message.annotated.annotations.latest_edit()) {
-            let entry = match row {
-                Some(small) => Some(transaction.database.decrypt_entry(&message.conversation, small)?),
-                None => message::entry_at(transaction, &message.id, seq).await?,
-            };
+        if let Some(sized) = rows.remove(&count).flatten() {
+            let stored = transaction.stored_entry(&message.id, sized).await?;
+            let entry =
+                stored.map(|stored| transaction.database.decrypt_entry(&message.conversation, stored));
+            let entry = entry.transpose()?;
             // An account deletion or a concurrent revocation may have erased it.
             message.annotated.edit = entry.filter(|entry| entry.kind.is_extension());
         }
@@ -263,22 +265,4 @@ async fn add_edits(
     }
     messages.truncate(count);
     Ok(())
-}
-
-fn edit_query(transaction: &Transaction, messages: &[Message]) -> Option<Query> {
-    let mut keys = KeyRows::new();
-    for (index, message) in messages.iter().enumerate() {
-        if let Some(seq) = message.annotated.annotations.latest_edit() {
-            message.add_key(&mut keys, index, seq);
-        }
-    }
-    Query::over(keys, MESSAGE.select(), || {
-        format!(
-            "SELECT k.place, m.seq, m.message, m.kind, m.timestamp_ns, \
-             CASE WHEN LENGTH(m.sealed) <= {SMALL_BYTES} THEN m.sealed END FROM {keys} {join} tim_message m \
-             ON m.slot = k.slot AND m.conversation = k.conversation AND m.lane = {LANE} AND m.seq = k.seq",
-            keys = key_rows(transaction.engine(), &BY_SEQ),
-            join = join(transaction.engine()),
-        )
-    })
 }

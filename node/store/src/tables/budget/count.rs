@@ -4,17 +4,16 @@
 use std::collections::BTreeSet;
 
 use tim_core::budget::{ROW_BYTES, entry_bytes};
-use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, Epoch, Seq};
 use tim_federation::{Address, Body};
 
-use crate::sql::entity::{self, GRANT, ROOM};
-use crate::sql::entry::StoredEntry;
+use crate::sql::entity::{GRANT, ROOM};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log::{self, Allowance, Content, Piece};
 use crate::sql::param::{param, params};
-use crate::sql::schema::LANE;
+use crate::sql::rows::{MAX_PIECE_BYTES, MAX_PIECE_ROWS};
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -61,20 +60,11 @@ pub async fn count_storage(
         .await
 }
 
-fn counted_entry(database: &Database, conversation: &RowKey, row: &entity::Message) -> Option<Entry> {
-    let stored = StoredEntry {
-        seq: seq_of(row),
-        key: row.message.0,
-        code: row.kind,
-        timestamp_ns: 0,
-        sealed: row.sealed.clone(),
-    };
-    database.decrypt_entry(conversation, stored).ok()
-}
-
-fn seq_of(row: &entity::Message) -> Seq {
-    Seq(row.seq.unsigned_abs())
-}
+const PAGE: Allowance = Allowance {
+    entries: MAX_PIECE_ROWS as u32,
+    bytes: MAX_PIECE_BYTES as usize,
+    least: 1,
+};
 
 async fn count_entries(
     transaction: &Transaction,
@@ -82,17 +72,28 @@ async fn count_entries(
     account: &AccountId,
     after: Seq,
 ) -> Result<Counted, StoreError> {
-    let key = transaction.database.keys().conversation(conversation);
-    let mut values = transaction.conversation_key(conversation);
-    values.push(param(after));
-    let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq > ?");
-    let piece = transaction.find_piece(&condition, "seq", values).await?;
+    let key = transaction.database.key_of(conversation);
+    let rest = Piece::all_after(after);
+    let sizes = log::list(transaction, key, rest, PAGE.entries, Content::None).await?;
+    let (count, _) = PAGE.take(sizes.iter().map(|entry| entry.bytes));
+    let until = sizes[..count].last().map_or(after, |entry| entry.seq);
+    let is_last = count == sizes.len() && count < MAX_PIECE_ROWS;
     let mut bytes = 0;
     let mut silent = BTreeSet::new();
-    for row in &piece.rows {
-        let entry = counted_entry(&transaction.database, &key, row);
+    for sized in log::list(
+        transaction,
+        key,
+        Piece { until, ..rest },
+        PAGE.entries,
+        Content::All,
+    )
+    .await?
+    {
+        let entry = sized
+            .small
+            .and_then(|stored| transaction.database.decrypt_entry(&key.1, stored).ok());
         if let Some(entry) = entry.filter(|entry| entry.sender == *account) {
-            bytes += entry_bytes(entry.kind, row.sealed.len() as u64);
+            bytes += entry_bytes(entry.kind, sized.bytes as u64);
             if !entry.kind.has_content() {
                 silent.insert(entry.seq.0);
             }
@@ -107,10 +108,11 @@ async fn count_entries(
             .number(&ROOM, &text, transaction.conversation_key(conversation))
             .await?;
     }
-    bytes += count_key_material(transaction, &key, &silent).await?;
-    let next = match piece.rows.last().filter(|_| !piece.last) {
-        Some(row) => Some(CountPosition::Entries(seq_of(row))),
-        None => Address::of(account).map(|_| CountPosition::Events(None)),
+    bytes += count_key_material(transaction, &key.1, &silent).await?;
+    let next = if is_last {
+        Address::of(account).map(|_| CountPosition::Events(None))
+    } else {
+        Some(CountPosition::Entries(until))
     };
     Ok((bytes, next))
 }
