@@ -9,8 +9,9 @@ use tim_store::attachment::object_name;
 use tim_store::backup::attachment_table;
 use tim_telemetry::{counter, names};
 
-/// The code of `tim_message`, which is part of the format.
+/// The codes of `tim_message` and `tim_message_block`, which are part of the format.
 const MESSAGE_TABLE: i16 = 6;
+const BLOCK_TABLE: i16 = 140;
 /// The log names this many damaged objects.
 const LOGGED_MAX: u64 = 1_000;
 
@@ -53,6 +54,7 @@ impl std::fmt::Display for Part {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Rows(MESSAGE_TABLE) => formatter.write_str("messages"),
+            Self::Rows(BLOCK_TABLE) => formatter.write_str("packed messages"),
             Self::Rows(table) => write!(formatter, "rows of table {table}"),
             Self::File(id) => write!(formatter, "attachment {}", object_name(MessageKey(*id))),
             Self::FileList => formatter.write_str("a list of attachments"),

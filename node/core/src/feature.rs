@@ -109,6 +109,8 @@ pub enum Feature {
     CopiedDeletions,
     /// A repartition's hold can begin at a set time.
     TimedHolds,
+    /// Old entries are packed into blocks.
+    PackedHistory,
 }
 
 impl Feature {
@@ -158,9 +160,11 @@ impl Feature {
             | Self::ConcurrentRepartitions
             | Self::PresenceDigests
             | Self::Partners => FeatureLevel(6),
-            Self::TimedHolds | Self::DerivedAccess | Self::DeclaredRooms | Self::CopiedDeletions => {
-                FeatureLevel(7)
-            }
+            Self::TimedHolds
+            | Self::DerivedAccess
+            | Self::DeclaredRooms
+            | Self::CopiedDeletions
+            | Self::PackedHistory => FeatureLevel(7),
         }
     }
 }

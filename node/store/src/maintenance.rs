@@ -5,6 +5,7 @@ pub mod backup;
 pub mod expired_rows;
 pub mod expiry;
 pub mod import;
+pub mod packing;
 pub mod probe;
 pub mod repartition;
 pub mod retention;

@@ -31,8 +31,9 @@ use crate::sql::entity::{self, CONVERSATION};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log;
 use crate::sql::rows::{Behind, SlotRange, condition};
-use crate::sql::schema::{ENCRYPTED, LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::job::KeyCursor;
@@ -242,15 +243,13 @@ async fn candidates(
     let behind = behind.map(|cursor| cursor.0);
     let behind = Behind::key::<entity::Conversation>(behind);
     let (condition, values) = condition(transaction.engine(), &CONVERSATION, all, &behind);
-    // Selects the page and then the first entry of each conversation, both by primary key.
     let text = format!(
-        "SELECT page.slot, page.conversation, page.head, page.relations, m.seq, m.timestamp_ns, m.kind FROM \
+        "SELECT page.slot, page.conversation, page.head, page.relations, COALESCE(b.first_seq, m.seq), \
+         COALESCE(b.timestamp_ns, m.timestamp_ns), COALESCE(b.kind, m.kind) FROM \
          (SELECT slot, conversation, head, relations FROM tim_conversation \
-         WHERE {condition} ORDER BY slot, conversation LIMIT {PAGE_CONVERSATIONS}) page \
-         LEFT JOIN tim_message m ON m.slot = page.slot AND m.conversation = page.conversation AND m.lane = {LANE} \
-         AND m.seq = (SELECT o.seq FROM tim_message o WHERE o.slot = page.slot \
-         AND o.conversation = page.conversation AND o.lane = {LANE} ORDER BY o.seq LIMIT 1) \
-         ORDER BY page.slot, page.conversation"
+         WHERE {condition} ORDER BY slot, conversation LIMIT {PAGE_CONVERSATIONS}) page {} \
+         ORDER BY page.slot, page.conversation",
+        log::oldest_joins()
     );
     let rows: Vec<Scanned> = transaction.query(CONVERSATION.select(), &text, values).await?;
     let encrypted = Vec::from_iter(rows.iter().filter_map(|row| retained(row, now_ns)));

@@ -11,6 +11,7 @@ use crate::operations::load::Position;
 use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::log::{self, Content, Piece};
 use crate::sql::param::params;
 use crate::sql::read::kinds;
 use crate::sql::schema::LANE;
@@ -49,11 +50,16 @@ pub async fn end_of_run(
         .await
 }
 
+type Kinds = fn(EntryKind) -> bool;
+
 /// Selects the rows `m` of `tim_message` that an account does not receive between the edges of its windows.
+#[derive(Default)]
 struct Invisible {
     /// Any one of these conditions suffices.
     conditions: Vec<String>,
     values: Vec<Value>,
+    /// The same for packed entries, which are no events: some kinds up to a position.
+    kinds: Vec<(Kinds, Seq)>,
 }
 
 impl Invisible {
@@ -62,17 +68,15 @@ impl Invisible {
         conversation: &ConversationId,
         position: &Position,
     ) -> Result<Self, StoreError> {
-        let mut invisible = Self {
-            conditions: vec![of_kinds(|kind| !kind.has_content() || is_membership_notice(kind))],
-            values: Vec::new(),
-        };
+        let mut invisible = Self::default();
+        invisible.add_kinds(|kind| !kind.has_content() || is_membership_notice(kind));
         let is_room = position.windows.is_some();
         if is_room
             && !live::cancelled_rooms(transaction, &[*conversation])
                 .await?
                 .is_empty()
         {
-            invisible.conditions.push(of_kinds(EntryKind::ends_with_room));
+            invisible.add_kinds(EntryKind::ends_with_room);
         } else if let Some(cleared) = &position.cleared {
             let (head, replica) = history::head_and_replica(transaction, conversation).await?;
             let last_unreplicated = replica.as_ref().map_or(head, |replica| replica.base);
@@ -84,7 +88,13 @@ impl Invisible {
         Ok(invisible)
     }
 
+    fn add_kinds(&mut self, kinds: Kinds) {
+        self.conditions.push(of_kinds(kinds));
+        self.kinds.push((kinds, Seq(u64::MAX)));
+    }
+
     fn add_cleared(&mut self, until: Seq) {
+        self.kinds.push((is_clearable, until));
         self.conditions
             .push(format!("{} AND m.seq <= ?", of_kinds(is_clearable)));
         self.values.extend(params![until]);
@@ -136,14 +146,44 @@ impl Invisible {
             values.extend(params![after, until]);
             let row: Option<(u64, Option<Seq>)> = transaction.first(MESSAGE.select(), &text, values).await?;
             let (count, first_visible) = row.unwrap_or_default();
-            // Skipping a missing entry could lose a message.
             if count < until.0 - after.0 {
-                break;
+                let end = self
+                    .end_of_listed_run(transaction, conversation, after, until)
+                    .await?;
+                if end < until {
+                    return Ok(end);
+                }
+                after = until;
+                continue;
             }
             if let Some(first) = first_visible {
                 return Ok(Seq(first.0 - 1));
             }
             after = until;
+        }
+        Ok(after)
+    }
+
+    /// Examines a batch in which some entries are no rows. It stops at a missing one, because skipping that
+    /// could lose a message.
+    async fn end_of_listed_run(
+        &self,
+        transaction: &Transaction,
+        conversation: &ConversationId,
+        mut after: Seq,
+        until: Seq,
+    ) -> Result<Seq, StoreError> {
+        let key = transaction.database.key_of(conversation);
+        let piece = Piece {
+            until,
+            ..Piece::all_after(after)
+        };
+        for entry in log::list(transaction, key, piece, u32::MAX, Content::None).await? {
+            let hides = |(kinds, last): &(Kinds, Seq)| entry.seq <= *last && entry.kind().is_some_and(kinds);
+            if entry.seq != after.next() || !self.kinds.iter().any(hides) {
+                break;
+            }
+            after = entry.seq;
         }
         Ok(after)
     }

@@ -59,7 +59,7 @@ entities! {
         code: 5, layout: ByKey, invalidates: Nothing,
     }
 
-    /// The entries of conversations. `client_key` is set if the client gave an ID.
+    /// The entries of conversations that are not packed. `client_key` is set if the client gave an ID.
     Message, message, MESSAGE = "tim_message" {
         key: { slot: RowSlot, conversation: KeyedId, lane: i16, seq: i64 },
         columns: { message: KeyedId, client_key: Option<KeyedId>, kind: i16, timestamp_ns: i64, sealed: Sealed },
@@ -368,5 +368,22 @@ entities! {
         key: { slot: RowSlot, subject: KeyedId },
         columns: { sealed: Sealed },
         code: 130, layout: ByKey, invalidates: Nothing,
+    }
+
+    /// Blocks of up to 256 old entries of a conversation, compressed and then encrypted. `timestamp_ns` and
+    /// `kind` are those of the first entry, `kinds` has a bit for each kind among them, and `bytes` is their
+    /// size as rows. `fingerprints` has a short hash of each message key.
+    MessageBlock, message_block, MESSAGE_BLOCK = "tim_message_block" {
+        key: { slot: RowSlot, conversation: KeyedId, last_seq: i64 },
+        columns: {
+            first_seq: i64,
+            timestamp_ns: i64,
+            kinds: i64,
+            bytes: i32,
+            kind: i16,
+            fingerprints: Sealed,
+            sealed: Sealed,
+        },
+        code: 140, layout: AsWritten, invalidates: OnInsert(&[Kind::Entries]),
     }
 }

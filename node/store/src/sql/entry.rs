@@ -10,9 +10,10 @@ use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Seq};
 use crate::sql::column::Sealed;
 use crate::sql::contents::Fields;
 use crate::sql::decode::{Length, from_columns};
-use crate::sql::entity::MESSAGE;
+use crate::sql::entity::{MESSAGE, MESSAGE_BLOCK};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::log::BlockEntry;
 use crate::sql::seal::{MAX_SEALED_BYTES, Place};
 use crate::sql::store::{Database, MergeEdit, Store};
 
@@ -36,6 +37,19 @@ struct Secret<'a> {
     body: &'a [u8],
 }
 
+impl<'a> Secret<'a> {
+    fn of(entry: &'a Entry, content_hash: ContentHash) -> Self {
+        Self {
+            sender: entry.sender.as_str(),
+            sender_class: entry.sender_class.0,
+            client_id: entry.client_id,
+            content_hash: content_hash.0,
+            audience: entry.audience.iter().map(AccountId::as_str).collect(),
+            body: &entry.body,
+        }
+    }
+}
+
 /// Produces the same encoding as the default, with one copy instead of a call per byte.
 fn as_bytes<S: serde::Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
@@ -48,13 +62,25 @@ pub(crate) struct StoredEntry {
     pub(crate) key: RowKey,
     pub(crate) code: i16,
     pub(crate) timestamp_ns: i64,
-    pub(crate) sealed: Sealed,
+    pub(crate) payload: Payload,
+}
+
+/// The encrypted part of an entry, as far as its read has opened it.
+#[derive(Clone)]
+pub(crate) enum Payload {
+    Sealed(Sealed),
+    /// From a block.
+    Plain(Bytes),
+    /// Why the block is unreadable.
+    InDamagedBlock(&'static str),
 }
 
 /// An entry whose content may have been left out.
 #[derive(Clone)]
 pub(crate) struct SizedEntry {
     pub(crate) seq: Seq,
+    /// `None` if its block was not read.
+    pub(crate) key: Option<RowKey>,
     pub(crate) code: i16,
     pub(crate) timestamp_ns: i64,
     /// The length of its encrypted part.
@@ -73,16 +99,17 @@ impl StoredEntry {
             key,
             code,
             timestamp_ns,
-            sealed,
+            payload: Payload::Sealed(sealed),
         }
     }
 }
 
 impl SizedEntry {
     pub(crate) fn of_row(header: RowHeader, sealed: Option<Sealed>, bytes: usize) -> Self {
-        let (seq, _, code, timestamp_ns) = header;
+        let (seq, key, code, timestamp_ns) = header;
         Self {
             seq,
+            key: Some(key),
             code,
             timestamp_ns,
             bytes,
@@ -144,19 +171,39 @@ impl Database {
         entry: &Entry,
         content_hash: ContentHash,
     ) -> Result<Vec<u8>, StoreError> {
-        let secret = Secret {
-            sender: entry.sender.as_str(),
-            sender_class: entry.sender_class.0,
-            client_id: entry.client_id,
-            content_hash: content_hash.0,
-            audience: entry.audience.iter().map(AccountId::as_str).collect(),
-            body: &entry.body,
-        };
+        let secret = Secret::of(entry, content_hash);
         let keys = [conversation, &entry.key.0];
         match entry.mid {
             Some(_) => self.encrypt(place(&keys), &(secret, entry.mid)),
             None => self.encrypt(place(&keys), &secret),
         }
+    }
+
+    /// Encodes an entry for a block. Its content hash is left empty: that would not compress, and a packed
+    /// entry is not searched for retries.
+    pub(crate) fn block_entry(&self, entry: &Entry) -> Result<BlockEntry, StoreError> {
+        let secret = Secret::of(entry, ContentHash([0; 16]));
+        let plain = match entry.mid {
+            Some(_) => postcard::to_stdvec(&(secret, entry.mid)),
+            None => postcard::to_stdvec(&secret),
+        };
+        Ok(BlockEntry {
+            key: entry.key.0,
+            code: entry.kind.to_code(),
+            timestamp_ns: entry.timestamp_ns,
+            plain: plain
+                .map_err(|_| self.corrupt(&MESSAGE, "encoding failed"))?
+                .into(),
+        })
+    }
+
+    /// Decrypts a row for a block. Fails for one from a newer version.
+    pub(crate) fn packed_entry(
+        &self,
+        conversation: &RowKey,
+        stored: StoredEntry,
+    ) -> Result<BlockEntry, StoreError> {
+        self.block_entry(&self.hashed_entry(conversation, stored)?.0)
     }
 
     /// Decrypts an entry. One from a newer version becomes a placeholder.
@@ -220,13 +267,16 @@ impl Database {
             key,
             code,
             timestamp_ns,
-            sealed,
+            payload,
         } = stored;
-        let (plain, mut too_new) = match self.open_sealed(place(&[conversation, &key]), sealed) {
-            Err(error @ StoreError::RowTooNew { .. }) => (Vec::new(), Some(error)),
-            plain => (plain?, None),
+        let (plain, mut too_new) = match payload {
+            Payload::Plain(plain) => (plain, None),
+            Payload::InDamagedBlock(reason) => return Err(self.corrupt(&MESSAGE_BLOCK, reason)),
+            Payload::Sealed(sealed) => match self.open_sealed(place(&[conversation, &key]), sealed) {
+                Err(error @ StoreError::RowTooNew { .. }) => (Bytes::new(), Some(error)),
+                plain => (plain?.into(), None),
+            },
         };
-        let plain = Bytes::from(plain);
         let system = too_new.is_some().then(AccountId::system);
         let mut fields = Fields(&plain[..]);
         let mut secret = match &system {

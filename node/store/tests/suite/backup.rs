@@ -2,6 +2,7 @@
 
 mod consistency;
 mod indexes;
+mod packed;
 mod tables;
 
 use std::sync::atomic::{AtomicBool, Ordering};

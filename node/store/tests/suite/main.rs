@@ -54,6 +54,7 @@ mod names;
 mod old_snapshot;
 mod online_migration;
 mod outbox;
+mod packing;
 mod plans;
 mod poolers;
 mod push;

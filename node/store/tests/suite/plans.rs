@@ -9,6 +9,7 @@ mod inbox;
 mod level_3;
 mod messenger;
 mod outside;
+mod packed;
 mod push;
 mod replication;
 mod report;
@@ -118,6 +119,7 @@ async fn check(engine: Engine) {
     rewind::repair(&database).await;
     forgetting::old_messages(&database).await;
     forgetting::an_account(&database, &pairs[PAIRS / 3], &filled[ROOM]).await;
+    let packed = Box::pin(packed::pack_and_change(&fresh)).await;
     let site = replication::fill(&fresh).await;
     analyze(&fresh).await;
     site.database.explain_from_now_on();
@@ -128,6 +130,7 @@ async fn check(engine: Engine) {
     replicated.retain(|one| explained.iter().all(|known| known.text != one.text));
     explained.extend(replicated);
     explained.extend(federated(engine).await);
+    explained.extend(packed);
     assert!(explained.len() > 12, "{}", explained.len());
     check_on_empty_tables(engine, &explained).await;
     explained.retain(reads_too_much);
@@ -138,6 +141,12 @@ async fn check(engine: Engine) {
 async fn fill_retention_floors(fresh: &Fresh) {
     fresh
         .sql("INSERT INTO tim_trimmed SELECT slot + 1, conversation, 1, 1 FROM tim_conversation")
+        .await;
+    fresh
+        .sql(
+            "INSERT INTO tim_message_block \
+             SELECT slot + 1, conversation, seq, seq, 1, 2, 1, 1, sealed, sealed, 1 FROM tim_message WHERE seq <= 20",
+        )
         .await;
     // These claim that each room's first entry is indexed, so that an erasure searches the index.
     fresh
@@ -346,7 +355,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed, tim_directory, tim_segment_account, tim_segment_progress")
+            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed, tim_directory, tim_segment_account, tim_segment_progress, tim_message_block")
                 .await;
         }
     }

@@ -559,13 +559,15 @@ impl Released {
 
     fn check_no_table_is_unread(&self) {
         for table in self.tables.iter().map(String::as_str) {
+            // The first needs three data centres, and no release has the second. `upgrade/level-7.sql` has
+            // their rows.
+            let is_pinned = ["tim_name_vote", "tim_message_block"].contains(&table);
             assert!(
                 self.read.contains_key(table)
                     || replicated::has_table(table)
                     || tenants::TABLES.contains(&table)
-|| company::TABLES.contains(&table)
-// It needs three data centres. `upgrade/level-5.sql` has its row.
-|| table == "tim_name_vote",
+                    || company::TABLES.contains(&table)
+                    || is_pinned,
                 "no test reads {table}"
             );
         }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use tim_core::border::sweep::{BucketHashes, Digest, Kind, unmatched};
 use tim_core::conversation::{ConversationBatch, Entry, Operation, RoomOperation, SentMessages};
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
@@ -27,6 +28,7 @@ on_every_engine!(
     copy_equals_the_source_under_another_map_engine_and_key,
     large_room_is_copied_at_one_version_while_it_changes,
     interrupted_copy_discards_its_partial_conversation,
+    packed_history_is_copied_and_replicated_clusters_pack_nothing,
     digests_show_what_a_peer_lacks_until_it_has_arrived,
 );
 
@@ -591,4 +593,25 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
         Vec::from_iter(lacking.iter().map(|digest| digest.key)),
         [deleted.key]
     );
+}
+
+async fn packed_history_is_copied_and_replicated_clusters_pack_nothing(engine: Engine) {
+    let source = Site::new(engine, 1).await;
+    let target = Site::new(engine, 2).await;
+    source.store.features().raise(Feature::PackedHistory.level());
+    let pairs = [Pair::new("alice", "bob"), Pair::new("alice", "carol")];
+    for (pair, count) in pairs.iter().zip([10, 1_100]) {
+        pair.befriend(&source.database).await;
+        source.say(pair, count, b"packed").await;
+    }
+    assert_eq!(crate::packing::pack(&source.database).await, 1_112);
+    // These rows fill more than a page.
+    source.say(&pairs[1], 1_100, b"row").await;
+    source.replicate(1);
+    assert_eq!(crate::packing::pack(&source.database).await, 0);
+
+    Join::resume(&source, &target).await.finish().await;
+    for pair in &pairs {
+        assert!(target.entries(pair.id).await == source.entries(pair.id).await);
+    }
 }

@@ -10,6 +10,7 @@ mod level_3;
 mod levels;
 mod mailbox;
 mod messenger;
+mod packed;
 mod partners;
 mod privacy;
 mod push;
@@ -175,7 +176,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 46] = [
+const TABLES: [&str; 47] = [
     "binding",
     "bootstrap",
     "fence",
@@ -222,6 +223,7 @@ const TABLES: [&str; 46] = [
     "name_term",
     "name_scan",
     "linked_identity",
+    "message_block",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

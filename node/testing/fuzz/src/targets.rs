@@ -24,6 +24,7 @@ mod journal_record;
 mod json_structs;
 mod json_web_token;
 mod login_token;
+mod message_block;
 mod message_body;
 mod mutation;
 mod peer_messages;
@@ -68,6 +69,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("json_structs", json_structs::check),
     ("json_web_token", json_web_token::check),
     ("login_token", login_token::check),
+    ("message_block", message_block::check),
     ("message_body", message_body::check),
     ("peer_messages", peer_messages::check),
     ("relayed", relayed::check),

@@ -51,13 +51,13 @@ impl Release {
 const LAST_RELEASE: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE",
     level: 6,
-    knows_schema: true,
+    knows_schema: false,
 };
 
 const RELEASE_0_6: Release = Release {
     variable: "TIM_TEST_RELEASED_NODE_0_6",
     level: 5,
-    knows_schema: true,
+    knows_schema: false,
 };
 
 const RELEASE_0_5: Release = Release {

@@ -192,7 +192,8 @@ async fn check_rows(
         format!("SELECT o.seq FROM tim_message o WHERE {SAME_KEY} AND o.lane = {LANE} ORDER BY o.seq");
     let text = format!(
         "SELECT p.slot, p.conversation, p.head, (SELECT o.up_to FROM tim_trimmed o WHERE {SAME_KEY}), \
-         ({entries} LIMIT 1), ({entries} DESC LIMIT 1) \
+         COALESCE((SELECT o.first_seq FROM tim_message_block o WHERE {SAME_KEY} ORDER BY o.last_seq LIMIT 1), \
+         ({entries} LIMIT 1)), ({entries} DESC LIMIT 1) \
          FROM (SELECT slot, conversation, head FROM tim_conversation \
          WHERE {condition} ORDER BY slot, conversation LIMIT {PAGE_CONVERSATIONS}) p \
          ORDER BY p.slot, p.conversation"

@@ -225,17 +225,38 @@ pub(super) async fn compare_messages(
     let error = |error| transaction.database.error(error);
     let unpacked = STORED.read(engine, &rows).map_err(error)?;
     let mut sealed = &unpacked.bytes[0][..];
+    let mut entries: Vec<Option<StoredEntry>> = vec![None; wanted.len()];
     for &[number, code, length] in &unpacked.rows {
-        let (place, index, entry) = wanted[packed::narrow::<usize>(number).map_err(error)?];
-        let (one, found) = &mut imports[place];
-        let (seq, timestamp_ns) = found.known[&entry.key];
+        let number = packed::narrow::<usize>(number).map_err(error)?;
+        let (place, _, entry) = wanted[number];
+        let (seq, timestamp_ns) = imports[place].1.known[&entry.key];
         let header = (
             seq,
             entry.key.0,
             packed::narrow(code).map_err(error)?,
             timestamp_ns,
         );
-        let stored = StoredEntry::of_row(header, packed::take(&mut sealed, length).map_err(error)?.to_vec());
+        let sealed = packed::take(&mut sealed, length).map_err(error)?.to_vec();
+        entries[number] = Some(StoredEntry::of_row(header, sealed));
+    }
+    // The others are packed, or too large.
+    let others = Vec::from_iter((0..wanted.len()).filter(|number| entries[*number].is_none()));
+    let positions = Vec::from_iter(others.iter().map(|number| {
+        let (place, _, entry) = wanted[*number];
+        let (one, found) = &imports[place];
+        ((one.slot, one.key), found.known[&entry.key].0)
+    }));
+    let listed = log::at(transaction, &positions, Content::Small).await?;
+    for ((number, (key, _)), sized) in others.into_iter().zip(positions).zip(listed) {
+        let bytes_max = wanted[number].2.body.len() + OVERHEAD_BYTES_MAX;
+        if let Some(sized) = sized.filter(|sized| sized.bytes <= bytes_max) {
+            entries[number] = log::whole(transaction, key, sized).await?;
+        }
+    }
+    for ((place, index, entry), stored) in wanted.into_iter().zip(entries) {
+        let Some(stored) = stored else { continue };
+        let (one, found) = &mut imports[place];
+        let seq = stored.seq;
         let stored = transaction.database.decrypt_entry(&one.key, stored)?;
         if stored.kind.is_message()
             && matches!(&one.import.changes[index], Change::Message { reactions, .. } if !reactions.is_empty())

@@ -15,6 +15,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::{self, CONVERSATION, MESSAGE, TRIMMED};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::log;
 use crate::sql::projection::{Projection, Selected};
 use crate::sql::queries::Query;
 use crate::sql::read;
@@ -229,7 +230,18 @@ async fn load_imported_messages(
         }
         Ok(())
     };
-    read().map_err(|error| transaction.database.error(error))
+    read().map_err(|error| transaction.database.error(error))?;
+    wanted.retain(|(place, key)| !loaded[*place].0.known.contains_key(key));
+    let key_of = |(place, key): &(usize, MessageKey)| ((imports[*place].slot, imports[*place].key), key.0);
+    let keys = Vec::from_iter(wanted.iter().map(key_of));
+    for ((place, key), entry) in wanted
+        .into_iter()
+        .zip(log::packed_by_key(transaction, &keys).await?)
+    {
+        let known = &mut loaded[place].0.known;
+        known.extend(entry.map(|entry| (key, (entry.seq, entry.timestamp_ns))));
+    }
+    Ok(())
 }
 
 async fn load_trimmed(
@@ -240,8 +252,10 @@ async fn load_trimmed(
     let keys = conversation_keys(imports, 0..imports.len());
     let query = Query::over(keys, TRIMMED.select(), || {
         format!(
-            "SELECT k.place, t.up_to, (SELECT m.timestamp_ns FROM tim_message m WHERE m.slot = t.slot \
-             AND m.conversation = t.conversation AND m.lane = {LANE} AND m.seq = t.up_to + 1) \
+            "SELECT k.place, t.up_to, COALESCE((SELECT m.timestamp_ns FROM tim_message m WHERE m.slot = t.slot \
+             AND m.conversation = t.conversation AND m.lane = {LANE} AND m.seq = t.up_to + 1), \
+             (SELECT b.timestamp_ns FROM tim_message_block b WHERE b.slot = t.slot \
+             AND b.conversation = t.conversation ORDER BY b.last_seq LIMIT 1)) \
              FROM {keys} {join} tim_trimmed t \
              ON t.slot = k.slot AND t.conversation = k.conversation",
             keys = key_rows(transaction.engine(), &BY_CONVERSATION),

@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use tim_core::conversation::EntryKind;
-use tim_core::id::{Mid, Slot};
+use tim_core::id::{Mid, Seq, Slot};
 use tim_federation::{Address, OWED_FOR_NS};
 
 use super::Candidate;
-use super::sql::{Bound, Header, delete_exactly, headers, ranges, shape};
+use super::sql::{Bound, Header, delete_exactly, headers, listed_headers, ranges, shape};
 use crate::operations::signed_content;
 use crate::sql::admit::BY_CONVERSATION;
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, ANNOTATION, EVENT, MEMBER, MESSAGE, SEGMENT_ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::log::{self, BLOCK_ENTRIES, Piece};
 use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::schema::LANE;
@@ -21,6 +22,9 @@ use crate::sql::statement::{Cell, KeyRows, join, key_rows};
 use crate::sql::transaction::Transaction;
 use crate::tables::segment::SEGMENT;
 use crate::tables::{owed, replica};
+
+/// The most conversations whose blocks one transaction trims. It locks them.
+const PACKED_AT_ONCE: usize = 8;
 
 impl Candidate {
     /// Returns the positions of the expired prefix of `headers`. Entries after `last` are owed to a peer.
@@ -83,25 +87,57 @@ pub(super) async fn trim(
     let mut left = Vec::new();
     let mut floors = Vec::new();
     let mut keys = Vec::new();
-    for (index, headers) in found.into_iter().enumerate() {
+    let mut removed = 0;
+    let is_behind_rows =
+        |(one, rows): &(&Candidate, &Vec<Header>)| rows.iter().all(|row| row.seq > one.oldest);
+    let without_oldest = batch.iter().zip(&found).filter(is_behind_rows);
+    let packed = log::with_blocks(
+        transaction,
+        &Vec::from_iter(without_oldest.map(|(one, _)| one.key)),
+    )
+    .await?;
+    for (index, mut headers) in found.into_iter().enumerate() {
         let mut candidate = batch[index];
         let (slot, conversation) = candidate.key;
+        let mut limit = shape(batch.len()).1;
+        let rank = packed.iter().position(|key| *key == candidate.key);
+        if rank.is_some_and(|rank| rank >= PACKED_AT_ONCE) {
+            left.push(candidate);
+            continue;
+        }
+        if rank.is_some() {
+            transaction.lock::<entity::Conversation>(candidate.key).await?;
+            // Up to the end of a block, so that only the last step rewrites one.
+            let after = candidate.oldest.saturating_sub(1);
+            limit = (BLOCK_ENTRIES - after % BLOCK_ENTRIES) as usize;
+            headers = listed_headers(
+                transaction,
+                candidate.key,
+                Piece::all_after(Seq(after)),
+                limit as u32,
+            )
+            .await?;
+        }
         let expired = candidate.expired(headers, removable[index], Some(confirmed[index]), now_ns);
         let (Some(&first), Some(&up_to)) = (expired.first(), expired.last()) else {
             continue;
         };
-        for seq in &expired {
-            keys.push(vec![
-                Cell::Number(slot.0.into()),
-                Cell::bytes(&conversation),
-                Cell::Number(LANE.into()),
-                Cell::Number(seq.cast_signed()),
-            ]);
+        if rank.is_some() {
+            log::delete_through(transaction, candidate.key, Seq(up_to)).await?;
+        } else {
+            keys.extend(expired.iter().map(|seq| {
+                vec![
+                    Cell::Number(slot.0.into()),
+                    Cell::bytes(&conversation),
+                    Cell::Number(LANE.into()),
+                    Cell::Number(seq.cast_signed()),
+                ]
+            }));
         }
+        removed += expired.len() as u64;
         floors.push((candidate, first, up_to));
-        left.extend((expired.len() == shape(batch.len()).1).then_some(candidate));
+        left.extend((expired.len() == limit).then_some(candidate));
     }
-    let removed = keys.len() as u64;
     delete_exactly(transaction, &MESSAGE, keys).await?;
     raise_floors(
         transaction,

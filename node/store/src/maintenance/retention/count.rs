@@ -4,10 +4,12 @@
 use std::cmp::Reverse;
 
 use tim_core::conversation::EntryKind;
+use tim_core::id::Seq;
 
 use super::Candidate;
-use super::sql::{Header, headers, shape};
+use super::sql::{Header, headers, listed_headers, shape};
 use crate::sql::error::StoreError;
+use crate::sql::log::{MAX_ENTRIES, Piece, Reading};
 use crate::sql::transaction::Transaction;
 
 /// Application messages, such as call signals, count only towards this multiple of the limit.
@@ -81,8 +83,22 @@ pub(super) async fn count_kept(
     );
     let found = headers(transaction, "seq <= ? ORDER BY seq DESC", &bounds).await?;
     let mut left = batch.to_vec();
-    for (candidate, headers) in left.iter_mut().zip(found) {
-        candidate.add_to_count(headers, shape(batch.len()).1);
+    let (_, limit) = shape(batch.len());
+    for ((candidate, mut headers), (key, next)) in left.iter_mut().zip(found).zip(bounds) {
+        let older = headers
+            .iter()
+            .map(|header| header.seq.saturating_sub(1))
+            .min()
+            .unwrap_or(next);
+        if headers.len() < limit && older >= candidate.oldest {
+            let piece = Piece {
+                reading: Reading::Newest(|_| true),
+                after: Seq(0),
+                until: Seq(older),
+            };
+            headers.extend(listed_headers(transaction, key, piece, MAX_ENTRIES).await?);
+        }
+        candidate.add_to_count(headers, limit);
     }
     left.retain(|one| one.oldest < one.kept_from || one.keep.age_ns.is_some());
     Ok(left)

@@ -6,6 +6,7 @@ use crate::sql::decode::{FromColumns, result_columns};
 use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
+use crate::sql::log::{self, Content, Piece};
 use crate::sql::param::params;
 use crate::sql::schema::{LANE, Table};
 use crate::sql::statement::Row;
@@ -36,7 +37,23 @@ pub(super) fn shape(conversations: usize) -> (usize, usize) {
     }
 }
 
-/// [`ranges`] for entries.
+/// Returns the headers of a piece's first entries, whatever their form.
+pub(super) async fn listed_headers(
+    transaction: &Transaction,
+    key: (Slot, RowKey),
+    piece: Piece,
+    limit: u32,
+) -> Result<Vec<Header>, StoreError> {
+    let entries = log::list(transaction, key, piece, limit, Content::None).await?;
+    let headers = entries.into_iter().map(|entry| Header {
+        seq: entry.seq.0,
+        kind: entry.code,
+        timestamp_ns: entry.timestamp_ns,
+    });
+    Ok(headers.collect())
+}
+
+/// [`ranges`] for the entries that are rows. A caller that misses older ones uses [`listed_headers`].
 pub(super) async fn headers(
     transaction: &Transaction,
     range: &str,

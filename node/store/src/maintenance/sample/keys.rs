@@ -2,17 +2,18 @@
 //!
 //! Slots are hashes, so the first rows of a stratum of slots stand for all of it. Messages cluster in few
 //! conversations. They are counted from the conversations' heads, and evenly spaced ones are read for their
-//! size and age.
+//! size and age. A packed one counts with its share of its block.
 
 use sea_orm::Value;
 use tim_core::id::Slot;
 
 use super::{Sample, Source, row_bytes, sampled};
 use crate::sql::decode::{FromColumns, Length};
-use crate::sql::entity::{CONVERSATION, MESSAGE};
+use crate::sql::entity::{CONVERSATION, MESSAGE, MESSAGE_BLOCK};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
-use crate::sql::param::param;
+use crate::sql::log::BLOCK_ENTRIES;
+use crate::sql::param::{param, params};
 use crate::sql::rows::SlotRange;
 use crate::sql::schema::{LANE, Table};
 
@@ -69,6 +70,9 @@ struct Probe {
     counted_at: Slot,
 }
 
+/// The index of a probe, and the size, the time and the number of entries of the row that has its message.
+type Probed = (Length, Length, i64, Length);
+
 impl Source {
     pub(super) async fn sample_keys(
         &self,
@@ -77,6 +81,9 @@ impl Source {
     ) -> Result<(), StoreError> {
         if table.code == MESSAGE.code {
             return self.sample_messages(sample).await;
+        }
+        if table.code == MESSAGE_BLOCK.code {
+            return Ok(());
         }
         let select = format!("SELECT t.slot, {} FROM {} t", row_bytes(table), table.name);
         for stratum in self.strata::<Length>(table, &select, ROWS_MAX).await? {
@@ -122,9 +129,14 @@ impl Source {
         let (probes, weight) = probes(&self.strata::<Log>(&CONVERSATION, LOGS, CONVERSATIONS_MAX).await?);
         for batch in probes.chunks(PROBES_AT_ONCE) {
             let (text, values) = probe_query(batch);
-            let found: Vec<(Length, Length, i64)> = sampled(&self.database, &MESSAGE, &text, &values).await?;
-            for (index, bytes, made_ns) in found {
+            let mut found: Vec<Probed> = sampled(&self.database, &MESSAGE, &text, &values).await?;
+            if found.len() < batch.len() {
+                let (text, values) = block_query(batch);
+                found.extend(sampled::<Probed>(&self.database, &MESSAGE_BLOCK, &text, &values).await?);
+            }
+            for (index, bytes, made_ns, entries) in found {
                 sample.oldest_ns = sample.oldest_ns.min(made_ns);
+                let weight = weight / entries.0.max(1) as f64;
                 let bytes = weight * bytes.0 as f64;
                 let bucket = sample.bucket(batch[index.0].counted_at);
                 bucket.rows += weight;
@@ -178,19 +190,35 @@ fn probes(strata: &[Stratum<Log>]) -> (Vec<Probe>, f64) {
     (probes, spacing)
 }
 
-/// Returns the query for the index in `batch`, the size and the time of each message that exists.
+/// Returns the query for a [`Probed`] of each message that is a row.
 fn probe_query(batch: &[Probe]) -> (String, Vec<Value>) {
     let bytes = row_bytes(&MESSAGE);
     let mut selects = Vec::new();
     let mut values: Vec<Value> = Vec::new();
     for (index, probe) in batch.iter().enumerate() {
         selects.push(format!(
-            "SELECT {index}, {bytes}, timestamp_ns FROM tim_message \
+            "SELECT {index}, {bytes}, timestamp_ns, 1 FROM tim_message \
              WHERE slot = ? AND conversation = ? AND lane = {LANE} AND seq = ?"
         ));
         values.push(param(probe.slot));
         values.push(param(probe.conversation));
         values.push(param(probe.seq));
+    }
+    (selects.join(" UNION ALL "), values)
+}
+
+/// [`probe_query`] for the packed messages.
+fn block_query(batch: &[Probe]) -> (String, Vec<Value>) {
+    let bytes = row_bytes(&MESSAGE_BLOCK);
+    let mut selects = Vec::new();
+    let mut values: Vec<Value> = Vec::new();
+    for (index, probe) in batch.iter().enumerate() {
+        selects.push(format!(
+            "SELECT {index}, {bytes}, timestamp_ns, last_seq - first_seq + 1 FROM tim_message_block \
+             WHERE slot = ? AND conversation = ? AND last_seq >= ? AND last_seq < ? AND first_seq <= ?"
+        ));
+        let end = probe.seq + BLOCK_ENTRIES.cast_signed();
+        values.extend(params![probe.slot, probe.conversation, probe.seq, end, probe.seq]);
     }
     (selects.join(" UNION ALL "), values)
 }

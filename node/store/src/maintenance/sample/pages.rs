@@ -4,7 +4,7 @@ use sea_orm::Value;
 use tim_core::id::Slot;
 
 use super::{BUCKET_SLOTS, Sample, Source, row_bytes, sampled};
-use crate::sql::entity::MESSAGE;
+use crate::sql::entity::{MESSAGE, MESSAGE_BLOCK};
 use crate::sql::error::StoreError;
 use crate::sql::param::params;
 use crate::sql::rows::SlotRange;
@@ -32,7 +32,7 @@ impl Source {
         let stride = stride(pages);
         let rounds = pages.div_ceil(stride * ROUND_PAGES);
         let factor = stride as f64;
-        let time = if table.code == MESSAGE.code {
+        let time = if [MESSAGE.code, MESSAGE_BLOCK.code].contains(&table.code) {
             "timestamp_ns"
         } else {
             "NULL::bigint"

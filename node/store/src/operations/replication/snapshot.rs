@@ -19,7 +19,8 @@ use tim_core::placement::SLOT_COUNT;
 
 use crate::sql::entity::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, ANNOTATION, CONVERSATION,
-    EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM, ROOM_MEMBER, TRIMMED,
+    EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, MESSAGE_BLOCK, REPLICA, ROOM, ROOM_MEMBER,
+    TRIMMED,
 };
 use crate::sql::keys::RowKey;
 use crate::sql::schema::{Kind, Table};
@@ -33,7 +34,8 @@ pub use read::read;
 pub use write::{discard_partial_copy, merge_lists, write};
 
 /// The tables whose key begins with a conversation. The largest come first, because they shorten the page.
-static CONVERSATION_TABLES: [&Table; 12] = [
+static CONVERSATION_TABLES: [&Table; 13] = [
+    &MESSAGE_BLOCK,
     &MESSAGE,
     &EVENT,
     &GRANT,
@@ -131,6 +133,9 @@ enum Part {
     Log { row: Row, trimmed: i64, after: i64 },
     /// The member states after this account. They are copied between the cursors and the state.
     MemberStates(RowKey),
+    /// The blocks after this position, if there are any. They are copied between the state and the log. An
+    /// edit can divide a block meanwhile, but never moves the end of one.
+    Blocks { row: Row, trimmed: i64, after: i64 },
 }
 
 impl Position {
@@ -169,7 +174,9 @@ impl Position {
     fn is_valid(&self) -> bool {
         let is_whole = match &self.within {
             Within::After(key) => key.len() >= 2 && key[0] == slot_cell(self.slot),
-            Within::Conversation(_, Part::Log { row, .. }) => fits(&CONVERSATION, row),
+            Within::Conversation(_, Part::Log { row, .. } | Part::Blocks { row, .. }) => {
+                fits(&CONVERSATION, row)
+            }
             Within::Start | Within::Conversation(..) => true,
         };
         is_whole && self.slot.0 < SLOT_COUNT

@@ -1,12 +1,16 @@
 //! Replaces and deletes entries. The caller has locked their conversations.
 
+use std::collections::BTreeMap;
+
 use tim_core::conversation::Entry;
 use tim_core::id::{ContentHash, Seq};
 
+use super::list::{Piece, list};
+use super::{BlockEntry, Content, Position, packed, repack};
 use crate::sql::admit::ConversationKey;
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, MESSAGE};
-use crate::sql::entry::StoredEntry;
+use crate::sql::entry::{SizedEntry, StoredEntry};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::param::params;
@@ -19,6 +23,7 @@ use crate::sql::transaction::Transaction;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Form {
     Row { client_key: Option<RowKey> },
+    Packed,
 }
 
 /// An entry that was read in order to replace it.
@@ -47,8 +52,22 @@ impl From<entity::Message> for Rewritable {
     }
 }
 
+impl Rewritable {
+    /// A block raises its own version.
+    fn packed(entry: SizedEntry) -> Option<Self> {
+        Some(Self {
+            stored: entry.small?,
+            form: Form::Packed,
+            version: 0,
+        })
+    }
+}
+
 /// The new state of a stored entry.
-pub(crate) struct Replacement(entity::Message);
+pub(crate) enum Replacement {
+    Row(entity::Message),
+    Packed(Position, BlockEntry, i64),
+}
 
 impl Replacement {
     pub(crate) fn new(
@@ -58,8 +77,11 @@ impl Replacement {
         (entry, content_hash): (&Entry, ContentHash),
         version: i64,
     ) -> Result<Self, StoreError> {
-        let Form::Row { client_key } = form;
-        Ok(Self(entity::Message {
+        let Form::Row { client_key } = form else {
+            let position = ((slot, conversation), entry.seq);
+            return Ok(Self::Packed(position, database.block_entry(entry)?, version));
+        };
+        Ok(Self::Row(entity::Message {
             slot: RowSlot(slot),
             conversation: KeyedId(conversation),
             lane: LANE,
@@ -75,14 +97,28 @@ impl Replacement {
     }
 }
 
-/// Each row is rewritten whole, so that a repartition records the change.
+/// Each row or block is rewritten whole, so that a repartition records the change.
 #[tim_macros::boxed]
 pub(crate) async fn replace(
     transaction: &mut Transaction,
     replacements: Vec<Replacement>,
 ) -> Result<(), StoreError> {
-    let rows = replacements.into_iter().map(|Replacement(row)| row);
-    transaction.upsert(rows.collect()).await
+    let mut rows = Vec::new();
+    let mut packed: BTreeMap<ConversationKey, (BTreeMap<u64, BlockEntry>, i64)> = BTreeMap::new();
+    for replacement in replacements {
+        match replacement {
+            Replacement::Row(row) => rows.push(row),
+            Replacement::Packed((key, seq), entry, version) => {
+                let (entries, highest) = packed.entry(key).or_default();
+                entries.insert(seq.0, entry);
+                *highest = version.max(*highest);
+            }
+        }
+    }
+    for (key, (entries, version)) in packed {
+        repack::replace(transaction, key, entries, version).await?;
+    }
+    transaction.upsert(rows).await
 }
 
 /// Returns the entries in `(after, until]`, oldest first. The caller bounds their total size.
@@ -98,7 +134,20 @@ pub(crate) async fn rewritable_within(
     let rows = transaction
         .find_where::<entity::Message>(&clauses, values)
         .await?;
-    Ok(rows.into_iter().map(Rewritable::from).collect())
+    let until = rows
+        .first()
+        .map_or(until, |row| Seq(row.seq.unsigned_abs().saturating_sub(1)));
+    let mut found = Vec::new();
+    if after < until {
+        let piece = Piece {
+            until,
+            ..Piece::all_after(after)
+        };
+        let older = list(transaction, key, piece, u32::MAX, Content::All).await?;
+        found.extend(older.into_iter().filter_map(Rewritable::packed));
+    }
+    found.extend(rows.into_iter().map(Rewritable::from));
+    Ok(found)
 }
 
 /// Returns the entries at some positions, in no order. The caller bounds their total size.
@@ -110,7 +159,15 @@ pub(crate) async fn rewritable_at(
 ) -> Result<Vec<Rewritable>, StoreError> {
     let keys = Vec::from_iter(places.iter().map(|seq| (key.0, key.1, LANE, signed(seq.0))));
     let rows = transaction.find_all::<entity::Message>(&keys).await?;
-    Ok(rows.into_values().map(Rewritable::from).collect())
+    let missing = places
+        .iter()
+        .zip(&keys)
+        .filter(|(_, key)| !rows.contains_key(*key));
+    let missing = Vec::from_iter(missing.map(|(seq, _)| (key, *seq)));
+    let mut older = vec![None; missing.len()];
+    packed::fill(transaction, &missing, &mut older, Content::All).await?;
+    let older = older.into_iter().flatten().filter_map(Rewritable::packed);
+    Ok(older.chain(rows.into_values().map(Rewritable::from)).collect())
 }
 
 /// Deletes the entries up to a position. The caller bounds their number.
@@ -120,6 +177,7 @@ pub(crate) async fn delete_through(
     key: ConversationKey,
     last: Seq,
 ) -> Result<(), StoreError> {
+    repack::delete_through(transaction, key, last).await?;
     let condition = format!("slot = ? AND conversation = ? AND lane = {LANE} AND seq <= ?");
     let values = params![key.0, key.1, last];
     transaction

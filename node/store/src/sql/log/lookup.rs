@@ -4,11 +4,12 @@ use sea_orm::DbErr;
 use tim_core::conversation::EntryKind;
 use tim_core::id::Seq;
 
+use super::packed::fill;
 use super::{Content, Form, Position, SIZED_COLUMNS, SMALL_BYTES};
 use crate::sql::admit::{BY_SEQ, ConversationKey};
 use crate::sql::column::Sealed;
 use crate::sql::dsn::Engine;
-use crate::sql::entity::MESSAGE;
+use crate::sql::entity::{self, MESSAGE};
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
@@ -61,6 +62,7 @@ pub(crate) async fn at(
     for (index, entry) in transaction.fetch::<(usize, SizedEntry)>(query).await? {
         found[index] = Some(entry);
     }
+    fill(transaction, wanted, &mut found, content).await?;
     Ok(found)
 }
 
@@ -81,6 +83,19 @@ pub(crate) async fn annotated_at(
     for (index, entry, client_key, annotations) in rows {
         found[index] = Some((entry, Form::Row { client_key }, annotations));
     }
+    let missing = Vec::from_iter((0..wanted.len()).filter(|index| found[*index].is_none()));
+    let positions = Vec::from_iter(missing.iter().map(|index| wanted[*index]));
+    let mut packed = vec![None; missing.len()];
+    fill(transaction, &positions, &mut packed, Content::Small).await?;
+    if packed.iter().all(Option::is_none) {
+        return Ok(found);
+    }
+    let keys = Vec::from_iter(positions.iter().map(|(key, seq)| (key.0, key.1, signed(seq.0))));
+    let annotations = transaction.find_all::<entity::Annotation>(&keys).await?;
+    for ((index, key), entry) in missing.into_iter().zip(keys).zip(packed) {
+        let row = annotations.get(&key).map(|row| (row.sealed.clone(), row.version));
+        found[index] = entry.map(|entry| (entry, Form::Packed, row));
+    }
     Ok(found)
 }
 
@@ -88,6 +103,36 @@ pub(crate) async fn annotated_at(
 /// of its range, and in no order.
 #[tim_macros::boxed]
 pub(crate) async fn within(
+    transaction: &Transaction,
+    ranges: &[Range],
+    kinds: &[EntryKind],
+) -> Result<Vec<(usize, SizedEntry)>, StoreError> {
+    let mut found = rows_within(transaction, ranges, kinds).await?;
+    // Only the positions before a range's first row can be packed.
+    let mut ends = Vec::from_iter(ranges.iter().map(|(_, (_, until))| until.0 + 1));
+    for (index, entry) in &found {
+        ends[*index] = entry.seq.0.min(ends[*index]);
+    }
+    let mut indexes = Vec::new();
+    let mut wanted = Vec::new();
+    for (index, (key, (after, _))) in ranges.iter().enumerate() {
+        wanted.extend((after.0 + 1..ends[index]).map(|seq| (*key, Seq(seq))));
+        indexes.resize(wanted.len(), index);
+    }
+    let mut packed = vec![None; wanted.len()];
+    fill(transaction, &wanted, &mut packed, Content::Small).await?;
+    found.extend(
+        indexes
+            .into_iter()
+            .zip(packed)
+            .filter_map(|(index, entry)| Some((index, entry?))),
+    );
+    found.retain(|(_, entry)| kinds.is_empty() || entry.kind().is_some_and(|kind| kinds.contains(&kind)));
+    Ok(found)
+}
+
+/// Also returns the row at the first position of each range, whatever its kind.
+async fn rows_within(
     transaction: &Transaction,
     ranges: &[Range],
     kinds: &[EntryKind],
@@ -102,7 +147,9 @@ pub(crate) async fn within(
     for (index, ((slot, conversation), (after, until))) in (0..).zip(ranges) {
         for low in (after.0 + 1..=until.0).step_by(step) {
             let row = keys.row().number(index).number(slot.0.into()).bytes(conversation);
-            row.number(signed(low)).number(signed(until.0));
+            row.number(signed(low))
+                .number(signed(until.0))
+                .number(signed(after.0 + 1));
         }
     }
     let columns = [
@@ -111,13 +158,14 @@ pub(crate) async fn within(
         KeyColumn::Bytes("conversation"),
         KeyColumn::Number("low"),
         KeyColumn::Number("high"),
+        KeyColumn::Number("oldest"),
     ];
     let codes = Vec::from_iter(kinds.iter().map(|kind| kind.to_code()));
     let query = Query::over(keys, MESSAGE.select(), || {
         let list = Vec::from_iter(codes.iter().map(i16::to_string)).join(", ");
         let of_kinds = match kinds {
             [] => String::new(),
-            _ => format!(" AND m.kind IN ({list})"),
+            _ => format!(" AND (m.kind IN ({list}) OR m.seq = k.oldest)"),
         };
         format!(
             "SELECT {selected} FROM {keys} {join} tim_message m ON m.slot = k.slot AND m.conversation = k.conversation \

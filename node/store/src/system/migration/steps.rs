@@ -40,6 +40,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0013_reports"),
     step!("m0014_lists_and_jobs"),
     step!("m0015_writers"),
+    step!("m0016_message_blocks"),
 ];
 
 impl Step {

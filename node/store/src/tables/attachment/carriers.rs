@@ -1,6 +1,6 @@
 //! Looks up the messages of a page of attachments at once.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tim_core::conversation::EntryKind;
 use tim_core::id::{ConversationId, Epoch};
@@ -12,6 +12,7 @@ use crate::sql::dsn::Engine;
 use crate::sql::entity::MESSAGE;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::log;
 use crate::sql::queries::Query;
 use crate::sql::statement::KeyColumn::{Bytes, Number};
 use crate::sql::statement::{KeyRows, join, key_rows};
@@ -34,13 +35,24 @@ pub async fn live_carriers(
     database
         .transact(Access::Read, async |transaction| {
             let admitted = transaction.admit(uses, Access::Read).await?;
-            let mut live = BTreeSet::new();
+            let mut kinds = BTreeMap::new();
             for by_client_key in [false, true] {
                 let query = carrier_query(database, wanted, by_client_key);
-                for (index, kind) in transaction.fetch::<(usize, i16)>(query).await? {
-                    live.extend((kind != EntryKind::Tombstone.to_code()).then_some(index));
-                }
+                kinds.extend(transaction.fetch::<(usize, i16)>(query).await?);
             }
+            let missing = Vec::from_iter((0..wanted.len()).filter(|index| !kinds.contains_key(index)));
+            let keys = Vec::from_iter(missing.iter().map(|index| {
+                let ((id, carrier), _) = &wanted[*index];
+                (database.key_of(id), carrier.key.0)
+            }));
+            for (index, entry) in missing
+                .into_iter()
+                .zip(log::packed_by_key(transaction, &keys).await?)
+            {
+                kinds.extend(entry.map(|entry| (index, entry.code)));
+            }
+            kinds.retain(|_, kind| *kind != EntryKind::Tombstone.to_code());
+            let mut live = BTreeSet::from_iter(kinds.into_keys());
             let cancelled = live::cancelled_rooms(transaction, conversations).await?;
             live.retain(|index| !cancelled.contains(&wanted[*index].0.0));
             let results = admitted.into_iter().enumerate();

@@ -12,6 +12,7 @@ use crate::sql::entity::{self, ATTACHMENT, MESSAGE};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log;
 use crate::sql::param::params;
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::store::Database;
@@ -220,7 +221,12 @@ pub async fn find_carrier(
             };
             let text =
                 format!("SELECT kind, seq FROM tim_message WHERE conversation = ? AND message = ?{index}");
-            let row: Option<(i16, Seq)> = transaction.first(MESSAGE.select(), &text, values).await?;
+            let mut row: Option<(i16, Seq)> = transaction.first(MESSAGE.select(), &text, values).await?;
+            if row.is_none() {
+                let wanted = [(database.key_of(conversation), carrier.key.0)];
+                let packed = log::packed_by_key(transaction, &wanted).await?.pop().flatten();
+                row = packed.map(|entry| (entry.code, entry.seq));
+            }
             Ok(match row {
                 None => (MessageState::Absent, Seq(0)),
                 Some((kind, seq)) if kind == EntryKind::Tombstone.to_code() => (MessageState::Erased, seq),

@@ -22,13 +22,14 @@ use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, database_name, node_wit
 pub(crate) const HALF: Slot = Slot(SLOT_COUNT / 2);
 
 /// The tables whose rows move.
-pub(super) const MOVED_TABLES: [&str; 21] = [
+pub(super) const MOVED_TABLES: [&str; 22] = [
     "account",
     "token",
     "account_conversation",
     "conversation",
     "member",
     "message",
+    "message_block",
     "account_block",
     "account_deletion",
     "trimmed",

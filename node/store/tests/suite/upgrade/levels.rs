@@ -55,6 +55,7 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         }
         if level >= FeatureLevel(7) {
             derived_access::is_as_filled(&database).await;
+            packed::is_as_filled(&fresh, &database).await;
         }
         let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
             .await
@@ -85,6 +86,7 @@ async fn fill_a_database_of_each_new_level() {
         partners::fill(&database).await;
         derived_access::fill(&database).await;
         fill(&database, schema).await;
+        packed::fill(&fresh).await;
         let mut text = format!("-- schema {schema}\n");
         for table in TABLES {
             for row in rows_as_statements(&fresh, table).await {

@@ -6,13 +6,14 @@ use tim_core::id::{Epoch, Slot};
 use super::{CONVERSATION_TABLES, Page, Part, Position, Stage, Within, slot_cell, slot_of};
 use crate::sql::connection::Isolation;
 use crate::sql::entity::{
-    ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, REPLICA, ROOM,
-    ROOM_MEMBER, TRIMMED,
+    ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, MESSAGE_BLOCK, REPLICA,
+    ROOM, ROOM_MEMBER, TRIMMED,
 };
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::key_state::{convert_sealed, key_of};
 use crate::sql::keys::RowKey;
+use crate::sql::log;
 use crate::sql::model::Cells as _;
 use crate::sql::param::params;
 use crate::sql::rows::{Behind, Piece, SlotRange};
@@ -175,6 +176,7 @@ async fn read_part(transaction: &Transaction, key: Key, part: &Part) -> Result<(
             });
             Ok((vec![(&ROOM_MEMBER, piece.rows)], Then::Part(next)))
         }
+        Part::Blocks { row, trimmed, after } => read_blocks(transaction, key, row, *trimmed, *after).await,
         Part::Log { row, trimmed, after } => read_log(transaction, key, row, *trimmed, *after).await,
     }
 }
@@ -202,14 +204,34 @@ async fn read_state(
         tables.push((table, Vec::from_iter(only_row(transaction, table, key).await?)));
     }
     let trimmed = read_trimmed(transaction, key).await?;
-    Ok((
-        tables,
-        Then::Part(Part::Log {
+    let after = 0;
+    let next = match log::with_blocks(transaction, &[key]).await?.pop() {
+        Some(_) => Part::Blocks { row, trimmed, after },
+        None => Part::Log { row, trimmed, after },
+    };
+    Ok((tables, Then::Part(next)))
+}
+
+/// Reads the next blocks. [`read_log`] notices if retention deletes any meanwhile.
+async fn read_blocks(
+    transaction: &Transaction,
+    key: Key,
+    row: &Row,
+    trimmed: i64,
+    after: i64,
+) -> Result<(Tables, Then), StoreError> {
+    let filter = ("AND last_seq > ?", params![after]);
+    let piece = read_of(transaction, &MESSAGE_BLOCK, key, filter, "last_seq").await?;
+    let row = row.clone();
+    let next = match cut(&piece).map(|last| number(&MESSAGE_BLOCK, last, "last_seq")) {
+        Some(after) => Part::Blocks { row, trimmed, after },
+        None => Part::Log {
             row,
             trimmed,
             after: 0,
-        }),
-    ))
+        },
+    };
+    Ok((vec![(&MESSAGE_BLOCK, piece.rows)], Then::Part(next)))
 }
 
 /// Reads the next entries with their events and annotations. An entry that was erased after the copied
