@@ -13,6 +13,7 @@ use tim_node_edge::Edge;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::listener::ListenersTls;
 use tim_node_service::Service;
+use tim_node_service::packing::Tallies;
 use tim_node_service::presence_notifier::PresenceNotifier;
 use tim_node_service::retention::ScanStats;
 use tim_node_service::webhooks::Webhooks;
@@ -26,6 +27,7 @@ pub(crate) struct Layers {
     pub(crate) presence_notifier: Arc<PresenceNotifier>,
     pub(crate) webhooks: Arc<Webhooks>,
     pub(crate) retention_scans: Arc<ScanStats>,
+    pub(crate) packing: Arc<Tallies>,
     pub(crate) config_hash: String,
     /// Whether all nodes have been seen to run with this one's protecting settings.
     pub(crate) settings_agreed: Arc<AtomicBool>,

@@ -220,6 +220,7 @@ fn databases(node: &Layers) -> Vec<Database> {
                 schema: figures.schema,
                 messages: figures.messages,
                 standbys_unknown: figures.standbys == Some(Standbys::Unknown),
+                history: node.packing.status(&node.runtime, &name),
                 shares_disk_with: sharing.iter().map(ToString::to_string).collect(),
                 name: name.as_str().to_owned(),
             }

@@ -11,7 +11,7 @@ use tim_node_border::link;
 use tim_node_runtime::jobs::Kind;
 use tim_node_runtime::task::Declaration;
 use tim_node_service::tasks::may_change_data;
-use tim_node_service::{outbox, retention, tenants, webhooks};
+use tim_node_service::{outbox, packing, retention, tenants, webhooks};
 
 type Task = tim_node_runtime::task::Task<Layers>;
 
@@ -24,6 +24,10 @@ pub(crate) fn list() -> Vec<Task> {
         Task::job(Kind::Retention, "Deletes expired messages")
             .after(|node| may_change_data(&node.service))
             .runs(|node| retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans))),
+        Task::job(Kind::Packing, "Packs old messages into compressed blocks")
+            .only_if(|node| node.config.storage.pack_after_days > 0)
+            .after(|node| may_change_data(&node.service))
+            .runs(|node| packing::run(Arc::clone(&node.runtime), Arc::clone(&node.packing))),
         Task::job(Kind::RowExpiry, "Deletes expired rows and delivered events")
             .runs(|node| row_expiry::run(Arc::clone(&node.runtime))),
         Task::periodic("recorded time", "Confirms each database's recorded time")

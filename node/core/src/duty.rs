@@ -11,6 +11,7 @@ use crate::view::{NodeInfo, View};
 pub enum Duty<'a> {
     Retention(&'a DatabaseName),
     SegmentIndex(&'a DatabaseName),
+    Packing(&'a DatabaseName),
     JournalTrimming(&'a DatabaseName),
     TokenExpiry(&'a DatabaseName),
     MailboxExpiry(&'a DatabaseName),
@@ -71,6 +72,7 @@ impl Duty<'_> {
         match self {
             Self::Retention(name) => per_database("retention", name, &[Database]),
             Self::SegmentIndex(name) => per_database("segments", name, &[]),
+            Self::Packing(name) => per_database("packing", name, &[]),
             Self::JournalTrimming(name) => per_database("journal", name, &[]),
             Self::TokenExpiry(name) => per_database("sweep", name, &[]),
             Self::MailboxExpiry(name) => per_database("mailboxes", name, &[]),

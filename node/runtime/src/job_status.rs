@@ -45,10 +45,11 @@ pub enum Kind {
     FederationSweep,
     RemoteStorageCount,
     AddressPublication,
+    Packing,
 }
 
 impl Kind {
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::AccountDeletion,
         Self::Retention,
         Self::FileCollection,
@@ -72,6 +73,7 @@ impl Kind {
         Self::FederationSweep,
         Self::RemoteStorageCount,
         Self::AddressPublication,
+        Self::Packing,
     ];
 
     /// Returns whether the job waits while its database has this error. No job that frees space waits on a
@@ -85,6 +87,7 @@ impl Kind {
             | Self::AccountIndex
             | Self::NameIndex
             | Self::SegmentIndex
+            | Self::Packing
             | Self::OnlineMigration => true,
             // These stop at the first error that shows an outage.
             Self::RowExpiry
@@ -129,6 +132,7 @@ impl Kind {
             Self::FederationSweep => "federation sweep",
             Self::RemoteStorageCount => "remote storage count",
             Self::AddressPublication => "address publication",
+            Self::Packing => "history packing",
         }
     }
 }

@@ -12,7 +12,7 @@ pub use crate::job_status::{Kind, Probe};
 pub use items::may_concern_one_item;
 pub use run::Run;
 pub use schedule::{Schedule, repeat};
-pub use tim_status::Job as Status;
+pub use tim_status::{Job as Status, PackedHistory};
 
 use crate::Runtime;
 use crate::datacenters::Member;

@@ -35,6 +35,7 @@ pub mod names;
 pub mod network;
 pub mod outbox;
 mod outgoing;
+pub mod packing;
 pub mod policy;
 pub mod presence;
 pub mod presence_notifier;

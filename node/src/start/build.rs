@@ -165,6 +165,7 @@ pub(super) async fn build(
         repartitions: repartition::Recorders::default(),
         backups: backups(&runtime, &service),
         retention_scans: Arc::default(),
+        packing: Arc::default(),
         foreign_key_at_ms: AtomicU64::new(0),
         tls: tls.clone(),
         runtime,

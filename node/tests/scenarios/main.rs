@@ -97,6 +97,7 @@ mod conversations {
     mod blocks;
     mod damaged_messages;
     mod one_node;
+    mod packed_history;
     mod retention;
     mod room_faults;
     mod rooms;

@@ -8,6 +8,7 @@ pub mod data_centers;
 pub mod document;
 pub mod exposure;
 pub mod federation;
+pub mod history;
 pub mod jobs;
 pub mod managed;
 pub mod observation;

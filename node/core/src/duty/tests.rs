@@ -40,6 +40,7 @@ fn duty_has_its_released_owner_until_that_is_cut_off_from_what_it_needs() {
     for (duty, released_key, needs) in [
         (Duty::Retention(d0), "retention\0d0", "d0 d1"),
         (Duty::SegmentIndex(d0), "segments\0d0", "d0"),
+        (Duty::Packing(d0), "packing\0d0", "d0"),
         (Duty::JournalTrimming(d0), "journal\0d0", "d0"),
         (Duty::TokenExpiry(d0), "sweep\0d0", "d0"),
         (Duty::MailboxExpiry(d0), "mailboxes\0d0", "d0"),

@@ -29,6 +29,7 @@ mailboxes.enabled = false
 sessions.commands_off = [22, 94, 97] # virtual rooms, which anyone with the ID can join
 sessions.per_account_max = 10
 sessions.per_device_class_max = 10
+storage.pack_after_days = 30
 webhooks.include_names = true
 "#;
 

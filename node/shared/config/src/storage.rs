@@ -28,6 +28,10 @@ pub struct Storage {
     /// Keeps a node ready, and so open for logins and reads, while all its databases are in read-only mode.
     /// Reloaded when it changes.
     pub ready_when_read_only: bool,
+    /// Days after which messages are packed into compressed blocks, which take a fraction of the space. A
+    /// message that is sent again after that time is no longer recognised as a duplicate. With 0, nothing
+    /// more is packed. Needs feature level 7 and a single data centre.
+    pub pack_after_days: u32,
     /// Automatic message deletion.
     pub retention: Retention,
 }
@@ -43,6 +47,7 @@ impl Default for Storage {
             retry_interval_millis: 2_000,
             rewind_grace_days: 7,
             ready_when_read_only: false,
+            pack_after_days: 0,
             retention: Retention::default(),
         }
     }
@@ -81,6 +86,11 @@ impl Storage {
             }
         }
         self.retention.validate()?;
+        LoadError::in_range(
+            "storage.pack_after_days",
+            u64::from(self.pack_after_days),
+            0..=36_500,
+        )?;
         LoadError::in_range(
             "storage.connections_max",
             u64::from(self.connections_per_node(1)),

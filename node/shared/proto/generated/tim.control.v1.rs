@@ -517,6 +517,24 @@ pub struct Database {
     /// The other databases on its server or file system. Queried once a minute.
     #[prost(string, repeated, tag = "70")]
     pub shares_disk_with: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Present on the node that packs its history, once that has completed a scan.
+    #[prost(message, optional, tag = "80")]
+    pub history: ::core::option::Option<PackedHistory>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PackedHistory {
+    /// The entries in blocks.
+    #[prost(uint64, tag = "1")]
+    pub n_packed: u64,
+    /// The other entries.
+    #[prost(uint64, tag = "2")]
+    pub n_unpacked: u64,
+    /// The value of `storage.pack_after_days`.
+    #[prost(uint32, tag = "3")]
+    pub after_days: u32,
+    /// Why nothing more is packed; empty if the job works.
+    #[prost(string, tag = "4")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DrainProgress {

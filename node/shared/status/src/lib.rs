@@ -25,7 +25,9 @@ pub use federation::{Federation, Partner};
 pub use problems::{Advice, Cause, Input, Reason, Security};
 pub use process::{Addresses, Certificate, Drain, FailingTask, Job};
 pub use slow_requests::{SlowRequest, SlowWait};
-pub use storage::{Database, Partitions, Range, Repartition, Rewind, RewoundDatabase, StorageKey};
+pub use storage::{
+    Database, PackedHistory, Partitions, Range, Repartition, Rewind, RewoundDatabase, StorageKey,
+};
 
 use serde::{Deserialize, Serialize};
 use tim_proto::control::v1 as api;

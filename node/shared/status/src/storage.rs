@@ -52,6 +52,30 @@ pub struct Database {
     pub standbys_unknown: bool,
     /// The other databases on its server or file system. Queried once a minute.
     pub shares_disk_with: Vec<String>,
+    /// Present on the node that packs its history, once that has completed a scan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<PackedHistory>,
+}
+
+/// A database's entries by their form. [`api::PackedHistory`] describes the fields.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PackedHistory {
+    pub packed: u64,
+    pub unpacked: u64,
+    pub after_days: u32,
+    pub obstacle: String,
+}
+
+impl From<PackedHistory> for api::PackedHistory {
+    fn from(history: PackedHistory) -> Self {
+        Self {
+            n_packed: history.packed,
+            n_unpacked: history.unpacked,
+            after_days: history.after_days,
+            obstacle: history.obstacle,
+        }
+    }
 }
 
 impl From<Database> for api::Database {
@@ -68,6 +92,7 @@ impl From<Database> for api::Database {
             n_messages: database.messages,
             standbys_unknown: database.standbys_unknown,
             shares_disk_with: database.shares_disk_with,
+            history: database.history.map(Into::into),
         }
     }
 }

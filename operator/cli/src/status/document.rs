@@ -4,6 +4,7 @@ use super::capacity::{self, CapacityRow};
 use super::data_centers::{self, DataCenterRow};
 use super::exposure::{self, ExposureRow};
 use super::federation::{self, FederationRow};
+use super::history::{self, HistoryRow};
 use super::jobs::{self, JobRow};
 use super::managed::ManagedDatabaseRow;
 use super::observation::{NodeObservation, Observation};
@@ -77,6 +78,8 @@ pub struct StatusDocument {
     pub exposure: Option<ExposureRow>,
     /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
     pub capacity: Vec<CapacityRow>,
+    /// Each database's packed history; empty without `storage.pack_after_days` or before the first scan ends.
+    pub packed_history: Vec<HistoryRow>,
     /// Background jobs that have a problem, or have run for ten seconds. They do not affect the verdict.
     pub jobs: Vec<JobRow>,
     /// Periodic tasks that have failed for at least a minute. They do not affect the verdict.
@@ -281,6 +284,7 @@ impl StatusDocument {
             rewind: rewind::row(observation),
             exposure: exposure::row(observation),
             capacity: capacity::rows(observation),
+            packed_history: history::rows(observation),
             jobs: jobs::rows(observation),
             failing_tasks: tasks::rows(observation),
             slow_requests: slow_requests::rows(observation),

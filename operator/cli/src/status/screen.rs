@@ -39,6 +39,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     }
     lines.extend(status.exposure.iter().flat_map(super::exposure::lines));
     lines.extend(super::capacity::lines(&status.capacity));
+    lines.extend(super::history::lines(&status.packed_history));
     lines.extend(super::jobs::lines(&status.jobs));
     lines.extend(super::tasks::lines(&status.failing_tasks));
     lines.extend(super::slow_requests::lines(&status.slow_requests, detail.verbose));

@@ -9,6 +9,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::invocation::Invocation;
 use crate::output::{OutputFormat, write_document};
+use crate::status::history::{self, HistoryRow};
 use crate::target::{Target, choose, find_cluster};
 use crate::terminal::{Terminal, sanitize};
 use jiff::Timestamp;
@@ -43,6 +44,9 @@ pub struct LayoutDocument {
     /// Progress towards `spec.partitioning.layout`. Present only in Declarative mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub declarative: Option<DeclaredLayout>,
+    /// Each database's packed history, as in `tim status`. Absent with `--wait`, or if no node reports it.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub packed_history: Vec<HistoryRow>,
     /// Names in `spec.databases`, so that the table also lists the empty ones.
     #[serde(skip)]
     databases: Vec<String>,
@@ -108,6 +112,7 @@ impl LayoutDocument {
             map: map.collect(),
             balance,
             declarative: (mode == PartitioningMode::Declarative).then(|| DeclaredLayout::of(object, current)),
+            packed_history: Vec::new(),
             databases: databases.map(|database| database.name.clone()).collect(),
         }
     }
@@ -156,7 +161,8 @@ impl LayoutDocument {
                 terminal.result(&plan.id);
             }
         } else {
-            for line in screen::lines(self, Timestamp::now()) {
+            let layout = screen::lines(self, Timestamp::now());
+            for line in layout.into_iter().chain(history::lines(&self.packed_history)) {
                 terminal.result(line);
             }
         }
@@ -174,7 +180,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &LayoutArgumen
     let cluster = find_cluster(target.as_ref(), arguments.cluster.as_deref()).await?;
     terminal.message(target.describe(&cluster));
     let object = target.object(&cluster).await?;
-    let document = LayoutDocument::of(&object);
+    let mut document = LayoutDocument::of(&object);
     if let Some(id) = &arguments.approve {
         let balance = document.balance.as_ref().ok_or_else(|| {
             Failure::usage("--approve needs partitioning.mode: Balanced")
@@ -190,6 +196,10 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &LayoutArgumen
     }
     if arguments.approve.is_some() && !global.output.is_document() {
         return Ok(Exit::Done);
+    }
+    // The layout itself needs no node, and no permission to reach one.
+    if let Ok(observation) = target.observe(&cluster).await {
+        document.packed_history = history::rows(&observation);
     }
     let exit = document.print(terminal, global.output)?;
     let invocation = Invocation::of(global, global.is_plugin);

@@ -130,6 +130,12 @@ spans! {
         attributes: [ERROR_TYPE],
     }
 
+    HISTORY_PACK = "tim.history.pack" {
+        kind: "INTERNAL",
+        description: "packing the old entries of up to 200 conversations, with the pauses; root span",
+        attributes: [DATABASE_NAME],
+    }
+
     MIGRATION = "tim.migration" {
         kind: "INTERNAL",
         description: "running or awaiting one online schema migration; root span",

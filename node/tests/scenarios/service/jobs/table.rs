@@ -52,6 +52,7 @@ table! {
     RowExpiry => row_expiry,
     Retention => retention,
     AccountDeletion => account_deletion,
+    #[ignore = "slow"] Packing => packing,
     #[ignore = "slow"] SegmentIndex => segment_index,
     #[ignore = "slow"] FileCollection => file_collection,
     #[ignore = "slow"] MailboxExpiry => mailbox_expiry,
@@ -119,6 +120,21 @@ async fn account_deletion(kind: Kind) -> Case {
         resumes: Resumes::WithRemainingWork,
         items: Items::Unfinished("tim_message WHERE kind = 1"),
         fault: Fault::Refused("UPDATE ON tim_message"),
+    }
+}
+
+async fn packing(kind: Kind) -> Case {
+    let world = World::packing(kind).await;
+    world.chats().await;
+    world.execute("UPDATE tim_conversation SET head = 300").await;
+    world.execute("UPDATE tim_message SET timestamp_ns = 1").await;
+    world.pad("tim_conversation", 2_000, &["head"]).await;
+    Case {
+        world,
+        rows_max: 256,
+        resumes: Resumes::AtPosition,
+        items: Items::Unfinished("tim_message WHERE TRUE"),
+        fault: Fault::Refused("INSERT ON tim_message_block"),
     }
 }
 

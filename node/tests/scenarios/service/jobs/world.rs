@@ -82,6 +82,14 @@ impl World {
         .await
     }
 
+    pub(super) async fn packing(kind: Kind) -> Self {
+        Self::start(kind, Sites::Alone(cluster().into()), |config| {
+            config.accounts.ids = AccountIds::Names;
+            config.storage.pack_after_days = 1;
+        })
+        .await
+    }
+
     /// Starts two data centres. In SQL, the other one's database is the schema `peer`.
     pub(super) async fn with_peer(kind: Kind) -> Self {
         let mut all = Deployment::default();

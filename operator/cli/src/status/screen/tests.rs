@@ -61,6 +61,7 @@ fn document() -> StatusDocument {
         rewind: None,
         exposure: None,
         capacity: Vec::new(),
+        packed_history: Vec::new(),
         jobs: Vec::new(),
         failing_tasks: Vec::new(),
         slow_requests: Vec::new(),

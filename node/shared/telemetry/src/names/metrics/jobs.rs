@@ -38,6 +38,12 @@ metrics! {
         attributes: [DATABASE_NAME],
     }
 
+    HISTORY_PACKED: Counter = "tim.history.packed" {
+        unit: "{entry}",
+        description: "conversation entries that this node has packed into blocks",
+        attributes: [DATABASE_NAME],
+    }
+
     MIGRATION_PENDING: Gauge = "tim.migration.pending" {
         unit: "{step}",
         description: "online schema migrations (index builds and backfills) that are not complete",

@@ -1,0 +1,164 @@
+//! The job that packs old messages into blocks, and counts what is packed.
+
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::duty::Duty;
+use tim_core::feature::Feature;
+use tim_core::id::DatabaseName;
+use tim_node_runtime::jobs::{self, Job, Kind, PackedHistory, Pass, Run, Schedule, Stopped};
+use tim_node_runtime::{Runtime, clock};
+use tim_store::job::KeyCursor;
+use tim_store::packing::{self, Policy};
+use tim_telemetry::{Counter, Span, attribute, counter, names};
+
+/// Each scan rewrites the last block of every conversation that was active at the cutoff time.
+const INTERVAL: Duration = Duration::from_hours(6);
+const PAGE_PAUSE: Duration = Duration::from_millis(20);
+const DAY_NS: i64 = 86_400_000_000_000;
+
+/// The entries that a scan has passed.
+#[derive(Debug, Clone, Copy, Default)]
+struct Tally {
+    packed: u64,
+    unpacked: u64,
+}
+
+impl Tally {
+    /// Returns the job's position, which includes the tally so that a new owner can complete it.
+    fn encode(self, cursor: KeyCursor) -> Vec<u8> {
+        [
+            &self.packed.to_be_bytes()[..],
+            &self.unpacked.to_be_bytes(),
+            &cursor.encode(),
+        ]
+        .concat()
+    }
+
+    fn decode(position: &[u8]) -> Option<(Self, Option<KeyCursor>)> {
+        let (packed, rest) = position.split_first_chunk()?;
+        let (unpacked, cursor) = rest.split_first_chunk()?;
+        let tally = Self {
+            packed: u64::from_be_bytes(*packed),
+            unpacked: u64::from_be_bytes(*unpacked),
+        };
+        Some((tally, Some(KeyCursor::decode(cursor)?)))
+    }
+}
+
+/// The result of this node's last complete scan of each database.
+#[derive(Debug, Default)]
+pub struct Tallies(Mutex<BTreeMap<DatabaseName, Tally>>);
+
+impl Tallies {
+    /// Returns `None` unless this node has the database's job, and has completed a scan.
+    pub fn status(&self, runtime: &Runtime, database: &DatabaseName) -> Option<PackedHistory> {
+        let tally = self.0.lock().get(database).copied()?;
+        let store = runtime.databases.store();
+        let obstacle = if store.topology().is_some() {
+            "a cluster with several data centres packs nothing"
+        } else if !store.features().enables(Feature::PackedHistory) {
+            "packing begins at feature level 7"
+        } else {
+            ""
+        };
+        runtime.owns(Duty::Packing(database)).then(|| PackedHistory {
+            packed: tally.packed,
+            unpacked: tally.unpacked,
+            after_days: runtime.config.storage.pack_after_days,
+            obstacle: obstacle.to_owned(),
+        })
+    }
+}
+
+struct Packing {
+    runtime: Arc<Runtime>,
+    tallies: Arc<Tallies>,
+    packed: Counter,
+}
+
+/// Runs until the process ends.
+#[crate::boxed]
+pub async fn run(runtime: Arc<Runtime>, tallies: Arc<Tallies>) {
+    let job = Packing {
+        runtime,
+        tallies,
+        packed: counter(&names::HISTORY_PACKED),
+    };
+    jobs::repeat(&job.runtime, &job, Schedule::per_database(INTERVAL)).await;
+}
+
+impl Job for Packing {
+    fn kind(&self) -> Kind {
+        Kind::Packing
+    }
+
+    fn may_run(&self, database: &DatabaseName) -> bool {
+        self.runtime.owns(Duty::Packing(database))
+    }
+
+    fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
+        self.scan(run)
+    }
+
+    /// A new feature level can allow packing.
+    fn trigger(&self) -> u64 {
+        self.runtime.databases.store().features().level().0.into()
+    }
+}
+
+impl Packing {
+    #[crate::boxed]
+    async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
+        let age_ns = i64::from(self.runtime.config.storage.pack_after_days) * DAY_NS;
+        let policy = Policy::before(clock::wall_ns().saturating_sub(age_ns));
+        loop {
+            let (mut tally, behind) = Tally::decode(&run.position().await?).unwrap_or_default();
+            let page = packing::page(&run.store()?, &policy, behind).await?;
+            let packed = self.pack(run, &policy, page.due).await?;
+            tally.packed += page.packed + packed;
+            tally.unpacked += page.unpacked.saturating_sub(packed);
+            let Some(next) = page.next else {
+                self.tallies.0.lock().insert(run.database(), tally);
+                if page.is_paused {
+                    run.repeat_soon();
+                }
+                return Ok(());
+            };
+            run.next_page(next.slot(), tally.encode(next), PAGE_PAUSE).await?;
+        }
+    }
+
+    /// Packs all that is due in some conversations, and returns the number of entries.
+    #[crate::boxed]
+    async fn pack(
+        &self,
+        run: &mut Run<'_>,
+        policy: &Policy,
+        mut due: Vec<KeyCursor>,
+    ) -> Result<u64, Stopped> {
+        if due.is_empty() {
+            return Ok(0);
+        }
+        let labels = [attribute(
+            &names::DATABASE_NAME,
+            run.database().as_str().to_owned(),
+        )];
+        let mut span = Span::root_always(&names::HISTORY_PACK, tim_telemetry::Kind::Internal);
+        span.set(labels[0].clone());
+        let mut total = 0;
+        while let Some(conversation) = due.pop() {
+            match packing::pack(&run.store()?, policy, conversation).await {
+                Ok(packed) => {
+                    self.packed.add(packed.entries, &labels);
+                    total += packed.entries;
+                    due.extend(packed.has_more.then_some(conversation));
+                }
+                Err(error) => run.skip("a conversation", conversation.slot(), &error.report()),
+            }
+            run.pace().await?;
+        }
+        Ok(total)
+    }
+}
