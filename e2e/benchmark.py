@@ -26,6 +26,7 @@ from benchmarks.idle import idle
 from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
 from benchmarks.many_databases import many_databases
+from benchmarks.packed import PARTS, packed
 from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
 from benchmarks.room import ENCODINGS, room
@@ -194,6 +195,9 @@ def add_aged_parts(add_parser: AddParser) -> None:
     part.add_argument("--beside", nargs="*", choices=JOBS_BESIDE, default=JOBS_BESIDE, help="jobs to run beside the app")
     part.add_argument("--highest-rate", type=positive, metavar="RATE", help="compare with an empty database, from RATE")
     part.add_argument("--p99-millis", type=positive, default=100, help="delivery p99 limit of the highest rate")
+    part = add_repeated(add_parser, packed, "compare a year of history in blocks with the same history as rows", old)
+    part.set_defaults(nodes=1, clients="app")
+    part.add_argument("--parts", nargs="*", choices=PARTS, default=list(PARTS), help="to measure besides packing itself")
     part = add_parser("soak", parents=[old], help="check that memory and latency stay level for an hour")
     part.set_defaults(part=soak, nodes=3)
     part.add_argument("--minutes", type=positive, default=60)

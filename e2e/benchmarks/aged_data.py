@@ -9,6 +9,7 @@ import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from . import chat_text
 from .deployment import OPENER, in_parallel
 from .seed import BATCH_RECORDS, LANES, ROOM_SIZE, Accounts, import_records
 from .servers import Server
@@ -20,7 +21,6 @@ MESSAGES_PER_EDIT = 1_000
 MESSAGES_PER_FILE = 5_000
 MEMBERS_MAX = 1_000
 FILE_BYTES = 32 << 10
-TEXT = "x" * 64
 
 
 def call(server: Server, method: str, path: str, body: Figures | bytes | None = None) -> Figures:
@@ -49,7 +49,8 @@ class Conversation:
 
     def message(self, number: int, seconds: float) -> Figures:
         place = {"room": self.accounts.named(self.room)} if self.room else {"to": self.sender(number + 1)}
-        fields = {"id": number + 1, "from": self.sender(number), "sentAt": round(1e3 * seconds), "text": TEXT}
+        text = chat_text.line(f"{self.room or self.members} {number}")
+        fields = {"id": number + 1, "from": self.sender(number), "sentAt": round(1e3 * seconds), "text": text}
         return {"type": "message"} | fields | place
 
 

@@ -20,6 +20,10 @@ from .usage import children
 
 # A node's 16 connections take about 200 MiB. Without room for them, the kernel kills the server's processes.
 MEMORY_BYTES_MIN = 320 << 20
+# An import dates the notices at the beginning of a conversation to the present.
+EARLY_NOTICES = """UPDATE tim_message m SET timestamp_ns = f.timestamp_ns - 1 FROM (SELECT conversation, min(seq) AS seq,
+min(timestamp_ns) AS timestamp_ns FROM tim_message WHERE kind IN (1, 11) GROUP BY conversation) f
+WHERE m.conversation = f.conversation AND m.seq < f.seq"""
 ARRIVAL_ORDER = "CREATE INDEX arrival ON tim_message (timestamp_ns); CLUSTER tim_message USING arrival; DROP INDEX arrival"
 
 
@@ -79,7 +83,7 @@ class AgedSite(Deployment):
 
 def cached_history(options: argparse.Namespace, root: Path) -> Path:
     """Returns the directory of a stopped site that has the history. Its file `bytes` holds the database's size."""
-    cache: Path = options.cache.resolve() / f"{options.messages}-messages-{options.sessions}-sessions"
+    cache: Path = options.cache.resolve() / f"{options.messages}-lines-{options.sessions}-sessions"
     if not (cache / "bytes").exists():
         started = time.monotonic()
         with closing(AgedSite(options, root, 0)) as site:
@@ -87,7 +91,7 @@ def cached_history(options: argparse.Namespace, root: Path) -> Path:
             site.server.seed_users()
             site.history.store(site.server)
             site.stop_nodes()
-            for text in (ARRIVAL_ORDER, "VACUUM ANALYZE", "CHECKPOINT"):
+            for text in (EARLY_NOTICES, ARRIVAL_ORDER, "VACUUM ANALYZE", "CHECKPOINT"):
                 site.databases[0].sql(text)
             size = site.databases[0].sql("SELECT pg_database_size(current_database())")
         shutil.rmtree(cache, ignore_errors=True)
