@@ -1,9 +1,9 @@
 //! Runs the coordinator of one repartition: performs its effects, and replicates its measurements.
 
 use super::erasures::WaitingErasures;
-use super::limits;
 use super::measurements::{Measurements, Recorder};
 use super::steps::Steps;
+use super::{limits, log};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl Coordination {
     #[tim_macros::boxed]
     async fn coordinate(&self, term: Term, mut known: Repartition, erasures: &WaitingErasures) {
         let operation = known.progress.plan.operation.clone();
-        tracing::info!(tim.repartition.id = operation.0, term = term.0, phase = ?known.progress.phase, "coordinating");
+        log::coordinating(&known.progress.plan, &known.progress.phase, term);
         let mut status = self.control.status();
         let mut view = self.control.view();
         status.mark_changed();
@@ -164,15 +164,11 @@ impl Coordination {
         if progress.phase.is_final() {
             progress.statistics.finished_ms = clock::wall_ms();
         }
-        let operation = progress.plan.operation.0.clone();
+        let plan = progress.plan.clone();
         let phase = progress.phase.clone();
         match self.control.propose(Command::Report { term, progress }).await {
             Ok(()) => {
-                tracing::info!(
-                    tim.repartition.id = operation,
-                    ?phase,
-                    "repartition phase recorded"
-                );
+                log::phase_recorded(&plan, &phase);
                 Event::Persisted
             }
             // This coordinator's state is stale: another one has written, or a rollback was requested in

@@ -12,6 +12,7 @@ mod durable;
 mod erasures;
 mod fail_point;
 mod flush;
+mod log;
 mod measurements;
 mod pacing;
 mod planning;

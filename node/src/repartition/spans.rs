@@ -88,7 +88,7 @@ fn wait_reason(phase: &Phase, settings: Settings) -> Option<&'static str> {
     }
 }
 
-fn step_name(step: &Step) -> &'static str {
+pub(super) fn step_name(step: &Step) -> &'static str {
     match step {
         Step::PrepareTarget => "prepare",
         Step::MarkSource => "mark",

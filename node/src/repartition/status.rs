@@ -130,7 +130,7 @@ fn reason(held: &Repartition, failure: Option<String>) -> Option<String> {
 }
 
 /// Returns a phase's name in `/status` and its number in the metric.
-fn phase_name(phase: &Phase) -> (&'static str, u64) {
+pub(super) fn phase_name(phase: &Phase) -> (&'static str, u64) {
     match phase {
         Phase::Preparing | Phase::Marking => ("preparing", 1),
         Phase::Copying => ("copying", 2),

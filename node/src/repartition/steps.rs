@@ -119,8 +119,7 @@ impl Steps {
                 self.pace(plan, step, done, started.elapsed()).await;
             }
             Err(StepError::Retry(reason) | StepError::Never(reason)) => {
-                let code = reason.split(' ').next();
-                tracing::warn!(code, tim.repartition.id = plan.operation.0, ?step, "{reason}");
+                super::log::step_failed(plan, step, reason);
                 self.failures.add(1, &[]);
                 self.recorder.update(|measured| measured.fail(reason));
             }
