@@ -23,6 +23,8 @@ use tim_telemetry::{OperationTrace, RepeatSampler, Span, TraceContext, attribute
 
 /// Maximum number of objects in memory. Above it, all are read from their statuses again.
 const OBJECTS_MAX: usize = 4_096;
+/// The SDK keeps no more links of a span.
+const LINKS_MAX: usize = 128;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -160,6 +162,18 @@ impl Operations {
         Some(served.operation.trace().context())
     }
 
+    /// Links a cluster's running plan to the trace of one of its steps.
+    pub(crate) fn link_step(&self, cluster: &TimCluster, step: TraceContext) {
+        let mut all = self.0.lock();
+        let running = all.get_mut(&cluster.uid().unwrap_or_default());
+        for Running { operation, .. } in running.into_iter().flatten() {
+            let steps = &mut operation.steps;
+            if operation.kind == Kind::Plan && steps.len() < LINKS_MAX && !steps.contains(&step) {
+                steps.push(step);
+            }
+        }
+    }
+
     /// Counts an action, and returns whether it gets a span. One that fails is repeated without end.
     pub(crate) fn sample(
         &self,
@@ -278,5 +292,8 @@ fn emit_root(object: &Object, operation: &Operation, start: SystemTime, outcome:
     ));
     span.set(attribute(&names::OPERATION_SUBJECT, operation.subject.clone()));
     span.set(attribute(&names::OPERATION_OUTCOME, word));
+    for step in &operation.steps {
+        span.link(*step);
+    }
     announce(object, operation, word, verb);
 }

@@ -46,6 +46,17 @@ async fn step(repartition: Arc<TimRepartition>, context: Arc<Context>) -> Result
         return Ok(Action::await_change());
     }
     let cluster = cluster_of(&context, &repartition).await?;
+    if let Some(cluster) = &cluster
+        && tim_plan::layout::step_number(&repartition).is_some()
+        && let Some(status) = repartition
+            .status
+            .as_ref()
+            .filter(|status| !status.phase.is_final())
+        && let Some(id) = &status.operation_id
+    {
+        let trace = OperationTrace::of(id).context();
+        context.operations.link_step(cluster, trace);
+    }
     let nodes = match &cluster {
         Some(cluster) => nodes(&context, cluster).await?,
         None => None,

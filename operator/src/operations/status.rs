@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 use tim_crds::backup::BackupPhase;
 use tim_crds::cluster::{BalanceState, ClusterPhase, DatabaseState};
 use tim_crds::{Condition, TimBackup, TimBackupStatus, TimCluster, TimClusterStatus};
-use tim_telemetry::OperationTrace;
+use tim_telemetry::{OperationTrace, TraceContext};
 
 /// A running operation, as one status shows it.
 #[derive(Debug, Clone, PartialEq)]
@@ -20,6 +20,8 @@ pub(super) struct Operation {
     /// The start according to the status. It can be too early, so only a restarted operator uses it.
     pub(super) since: Option<Timestamp>,
     pub(super) wait: Wait,
+    /// The traces of a plan's repartitions. No status has them, so they are added as they run.
+    pub(super) steps: Vec<TraceContext>,
 }
 
 impl Operation {
@@ -88,6 +90,7 @@ pub(super) fn of_cluster(
             id,
             since,
             wait,
+            steps: Vec::new(),
         });
     };
     // `Ready` is false from the first status of a scaling or an update to its last one.
@@ -186,6 +189,7 @@ fn plan(uid: &str, status: &TimClusterStatus) -> Option<Operation> {
         id: format!("{uid}/{subject}/{number}"),
         since: Some(differs.last_transition_time.0),
         wait: Wait::new(&differs.reason, &differs.message, is_halted),
+        steps: Vec::new(),
     })
 }
 
@@ -246,6 +250,7 @@ pub(super) fn of_backup(backup: &TimBackup, status: &TimBackupStatus) -> Vec<Ope
         id: backup.uid().unwrap_or_default(),
         since: backup.creation_timestamp().map(|time| time.0),
         wait,
+        steps: Vec::new(),
     }]
 }
 

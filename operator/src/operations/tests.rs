@@ -204,6 +204,23 @@ fn steps_towards_a_layout_are_a_plan() {
 }
 
 #[test]
+fn plan_keeps_one_link_to_each_of_its_steps() {
+    let state = |message: &str| {
+        let plan = json!({"layoutHash": "x", "firstStep": 1, "remaining": 2});
+        let differs = condition("LayoutDiffers", "True", "Converging", message);
+        running(&json!({"layoutPlan": plan, "conditions": [differs]}))
+    };
+    let cluster = TimCluster::default();
+    let operations = Operations::default();
+    let [one, two] = ["one", "two"].map(|id| OperationTrace::of(id).context());
+    for (message, step) in [("first", one), ("first", one), ("second", two)] {
+        operations.follow_cluster(&cluster, &state(message));
+        operations.link_step(&cluster, step);
+    }
+    assert_eq!(operations.0.lock()[""][0].operation.steps, [one, two]);
+}
+
+#[test]
 fn failed_backup_has_its_attempts_and_its_cause() {
     let spec = serde_json::from_value(json!({"clusterRef": {"name": "chat"}})).unwrap();
     let backup = TimBackup::new("monday", spec);
