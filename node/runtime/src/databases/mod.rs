@@ -18,6 +18,7 @@ mod blocks;
 mod bot_webhooks;
 mod budget;
 mod caching;
+mod call;
 mod changes;
 mod cursor_load;
 mod cursors;
@@ -84,7 +85,7 @@ pub use waiting::Waiting;
 use crate::batcher::Batcher;
 use crate::coalescing::CoalescingQueue;
 use crate::health::HealthRegistry;
-use crate::health::requests::{self, Call, Callee};
+use crate::health::requests;
 use crate::request_load::RequestLoad;
 use arc_swap::ArcSwap;
 use cursors::MoveJob;
@@ -323,10 +324,6 @@ impl Databases {
     ) -> impl Future<Output = Result<T, E>> + use<'a, T, E, F> {
         let call = self.begin_call(database);
         futures::FutureExt::inspect(operation, |result| call.end(result.is_ok()))
-    }
-
-    fn begin_call(&self, database: &DatabaseName) -> Call<'_> {
-        self.registry.begin_call(Callee::Database(database.clone()))
     }
 
     /// Records an operation's outcome in the database's health. A refusal by a fence triggers a map refresh
