@@ -4,7 +4,7 @@ use crate::drain::DrainRequest;
 use crate::layers::Layers;
 use crate::status::{self, causes};
 use axum::extract::{Query, Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::Html;
 use axum::response::{IntoResponse, Response};
@@ -130,8 +130,12 @@ async fn status(State(state): State<Probes>) -> Response {
     }
 }
 
-async fn metrics(State(state): State<Probes>) -> Response {
+async fn metrics(State(state): State<Probes>, headers: HeaderMap) -> Response {
     let text = (state.metrics)();
+    let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
+    if let Some(text) = tim_telemetry::open_metrics(&text, accept.unwrap_or_default()) {
+        return ([(header::CONTENT_TYPE, tim_telemetry::OPEN_METRICS)], text).into_response();
+    }
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response()
 }
 

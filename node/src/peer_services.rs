@@ -10,8 +10,8 @@ use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, SessionId, ViewHash};
 use tim_node_runtime::engine::{Engine, Input};
 use tim_node_runtime::peers::{LOOKUPS_MAX, Peers, caller, convert, malformed};
-use tim_node_runtime::random;
 use tim_node_runtime::session::{Input as SessionInput, SessionTable};
+use tim_node_runtime::{random, slow_deliveries};
 use tim_node_service::Service;
 use tim_node_service::accounts::online;
 use tim_node_service::presence::feed::PresenceChange;
@@ -138,7 +138,9 @@ impl Services {
     }
 
     fn receive_deliveries(&self, request: peer::DeliverRequest) -> Option<()> {
+        let sent_ms = request.sent_unix_millis;
         let (pushes, traces) = convert::pushes(request)?;
+        slow_deliveries::received(&self.service.runtime.name, sent_ms, &pushes, &traces);
         self.sessions.deliver(pushes, &traces);
         Some(())
     }
@@ -392,7 +394,7 @@ impl Delivery for Services {
         caller(&request)?;
         let request = request.into_inner();
         let key = request.message_key.as_ref().try_into().map_err(|_| malformed())?;
-        let context = tim_telemetry::TraceContext::parse(&request.traceparent).ok_or_else(malformed)?;
+        let context = tim_telemetry::Trace::decode(&request.traceparent).ok_or_else(malformed)?;
         self.engine.sampled.insert(tim_core::id::MessageKey(key), context);
         Ok(Response::new(peer::KeepTraceReply {}))
     }

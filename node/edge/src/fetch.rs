@@ -41,7 +41,7 @@ pub(crate) async fn respond(edge: &Edge, frame: &ClientFrame, from: IpAddr) -> B
         .requests
         .count(result.as_mut().is_err_and(Refusal::take_server_error));
     let error_type = result.as_ref().err().map(|refusal| refusal.error_type);
-    metrics.request_answered(op, since, error_type);
+    metrics.request_answered(op, since, error_type, None);
     result.unwrap_or_else(|refusal| refusal.response(id, encoding))
 }
 

@@ -16,7 +16,7 @@ use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, Generation, NodeName, SessionId, ViewHash};
 use tim_core::presence::{Lookup, Registration, StoreEvent};
 use tim_core::submit::Outcome;
-use tim_telemetry::{TraceContext, waits};
+use tim_telemetry::{Trace, TraceContext, waits};
 use tokio::sync::{mpsc, oneshot};
 
 /// How often a drain checks whether the homes are idle.
@@ -32,7 +32,7 @@ pub type Traced = (Submission, Option<TraceContext>);
 #[derive(Debug)]
 pub(crate) enum Command {
     Input(Input, Option<TraceContext>),
-    Tell(SessionId, Input, oneshot::Sender<Outcome>),
+    Tell(SessionId, Input, Option<TraceContext>, oneshot::Sender<Outcome>),
     /// Foreign events of one conversation; at least one.
     Merge(Vec<Traced>, oneshot::Sender<Vec<Outcome>>),
     Call(NodeName, PeerMessage, oneshot::Sender<Option<PeerMessage>>),
@@ -106,7 +106,7 @@ impl Engine {
 
     /// Queues a session's message.
     pub fn submit(&self, session: SessionId, submission: Submission, trace: Option<TraceContext>) {
-        self.announce(&submission, trace);
+        self.announce(&submission, trace.map(Trace::Recorded));
         self.post_traced(Input::Submit(session, submission), trace);
     }
 
@@ -115,7 +115,7 @@ impl Engine {
     pub fn merge(&self, submissions: Vec<Traced>) -> oneshot::Receiver<Vec<Outcome>> {
         let (reply, outcomes) = oneshot::channel();
         for (submission, trace) in &submissions {
-            self.announce(submission, *trace);
+            self.announce(submission, trace.map(Trace::Recorded));
         }
         let first = submissions.first();
         let first = first.map(|(submission, _)| Input::Submit(SessionId(0), submission.clone()));
@@ -126,7 +126,7 @@ impl Engine {
         outcomes
     }
 
-    fn announce(&self, submission: &Submission, trace: Option<TraceContext>) {
+    fn announce(&self, submission: &Submission, trace: Option<Trace>) {
         if let Some(trace) = trace {
             self.sampled
                 .announce((submission.conversation, submission.key, trace));
@@ -134,15 +134,18 @@ impl Engine {
     }
 
     /// Submits an event that has no sending session, and waits for its outcome. Dropping the future does not
-    /// cancel the submission.
+    /// cancel the submission. It continues the trace of the admin call that it is a part of.
     #[crate::boxed]
     pub async fn tell(&self, submission: Submission) -> Option<Outcome> {
         let session = random::session_id();
         let key = submission.key;
+        let trace = Trace::current();
+        self.announce(&submission, trace);
         let (reply, outcome) = oneshot::channel();
         let input = Input::Submit(session, submission);
         let shard = &self.shards[input.shard(self.shards.len())?];
-        drop(shard.send(Command::Tell(session, input, reply)));
+        let parent = trace.and_then(Trace::recorded);
+        drop(shard.send(Command::Tell(session, input, parent, reply)));
         let outcome = outcome.await.ok();
         waits::note_all(waits::detach(key.0));
         outcome

@@ -33,6 +33,7 @@ pub mod request_load;
 mod runtime;
 pub mod sampled;
 pub mod session;
+pub mod slow_deliveries;
 pub mod streams;
 pub mod supervisor;
 pub mod suspicions;

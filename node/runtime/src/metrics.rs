@@ -13,14 +13,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tim_core::conversation::Operation;
 use tim_core::id::DatabaseName;
-use tim_telemetry::{Counter, Histogram, KeyValue, attribute, counter, histogram, names};
+use tim_telemetry::{
+    Counter, Histogram, KeyValue, Latency, TraceContext, attribute, counter, histogram, latency_histogram,
+    names,
+};
 use tokio::time::Instant;
 
 #[derive(Debug)]
 pub struct Metrics {
-    pub login_duration: Histogram,
-    pub ack_duration: Histogram,
-    pub delivery_duration: Histogram,
+    pub login_duration: Latency,
+    pub ack_duration: Latency,
+    pub delivery_duration: Latency,
     pub accepted: Counter,
     pub delivered: Counter,
     pub rejected: Counter,
@@ -34,14 +37,14 @@ pub struct Metrics {
     limit_refused: Counter,
     pub strangers_yielded: Counter,
     admin_requests: Counter,
-    request_duration: Histogram,
+    request_duration: Latency,
     accounts_deleted: Counter,
     client_events: Counter,
     client_syncs: Counter,
     conversation_reads: Counter,
     journal_reads: Counter,
     webhook_events: Counter,
-    webhook_duration: Histogram,
+    webhook_duration: Latency,
     push_wakes: Counter,
     push_duration: Histogram,
     push_delay: Histogram,
@@ -50,7 +53,7 @@ pub struct Metrics {
     pub session_searches: Counter,
     pub home_conflicts: Counter,
     pub fence_refused: Counter,
-    pub commit_duration: Histogram,
+    pub commit_duration: Latency,
     pub commit_batch_size: Histogram,
     pub import_records: Counter,
     pub import_duration: Histogram,
@@ -84,9 +87,9 @@ pub fn zeroed_counter(metric: &names::Metric) -> Counter {
 impl Default for Metrics {
     fn default() -> Self {
         Self {
-            login_duration: histogram(&names::LOGIN_DURATION),
-            ack_duration: histogram(&names::MESSAGE_ACK_DURATION),
-            delivery_duration: histogram(&names::MESSAGE_DELIVERY_DURATION),
+            login_duration: latency_histogram(&names::LOGIN_DURATION),
+            ack_duration: latency_histogram(&names::MESSAGE_ACK_DURATION),
+            delivery_duration: latency_histogram(&names::MESSAGE_DELIVERY_DURATION),
             accepted: counter(&names::MESSAGE_ACCEPTED),
             delivered: counter(&names::MESSAGE_DELIVERED),
             rejected: counter(&names::MESSAGE_REJECTED),
@@ -100,14 +103,14 @@ impl Default for Metrics {
             limit_refused: counter(&names::LIMIT_REFUSED),
             strangers_yielded: counter(&names::STRANGER_YIELDED),
             admin_requests: counter(&names::ADMIN_REQUESTS),
-            request_duration: histogram(&names::REQUEST_DURATION),
+            request_duration: latency_histogram(&names::REQUEST_DURATION),
             accounts_deleted: counter(&names::ACCOUNT_DELETED),
             client_events: counter(&names::CLIENT_EVENTS),
             client_syncs: counter(&names::CLIENT_SYNCS),
             conversation_reads: counter(&names::CONVERSATION_READS),
             journal_reads: counter(&names::JOURNAL_READS),
             webhook_events: counter(&names::WEBHOOK_EVENTS),
-            webhook_duration: histogram(&names::WEBHOOK_DURATION),
+            webhook_duration: latency_histogram(&names::WEBHOOK_DURATION),
             push_wakes: counter(&names::PUSH_NOTIFICATIONS),
             push_duration: histogram(&names::PUSH_DURATION),
             push_delay: histogram(&names::PUSH_DELAY),
@@ -116,7 +119,7 @@ impl Default for Metrics {
             session_searches: counter(&names::SESSION_SEARCHES),
             home_conflicts: zeroed_counter(&names::HOME_CONFLICTS),
             fence_refused: zeroed_counter(&names::PARTITION_FENCE_REFUSED),
-            commit_duration: histogram(&names::STORAGE_COMMIT_DURATION),
+            commit_duration: latency_histogram(&names::STORAGE_COMMIT_DURATION),
             commit_batch_size: histogram(&names::STORAGE_COMMIT_BATCH_SIZE),
             import_records: counter(&names::IMPORT_RECORDS),
             import_duration: histogram(&names::IMPORT_BATCH_DURATION),
@@ -156,9 +159,9 @@ impl Metrics {
     }
 
     /// Records the acknowledgement of a stored message that arrived at `since`.
-    pub fn acknowledged(&self, since: Instant, now: Instant) {
+    pub fn acknowledged(&self, since: Instant, now: Instant, trace: Option<TraceContext>) {
         let took = now.saturating_duration_since(since);
-        self.ack_duration.record(took.as_secs_f64(), &[]);
+        self.ack_duration.record(took, &[], trace);
         self.recent.record(took, now);
         let wall_ms = clock::wall_ms();
         self.last_hour.lock().record(took, wall_ms);
@@ -208,11 +211,16 @@ impl Metrics {
     }
 
     /// Records the response to a command 98 request that arrived at `since`.
-    pub fn request_answered(&self, op: &'static str, since: Instant, error_type: Option<&'static str>) {
+    pub fn request_answered(
+        &self,
+        op: &'static str,
+        since: Instant,
+        error_type: Option<&'static str>,
+        trace: Option<TraceContext>,
+    ) {
         let mut attributes = vec![attribute(&names::REQUEST_OP, op)];
         attributes.extend(error_type.map(|error_type| attribute(&names::ERROR_TYPE, error_type)));
-        self.request_duration
-            .record(since.elapsed().as_secs_f64(), &attributes);
+        self.request_duration.record(since.elapsed(), &attributes, trace);
     }
 
     /// Counts an admin API request. `cause` is set if it was rejected.
@@ -258,9 +266,9 @@ impl Metrics {
     }
 
     /// Records the latency and outcome of a webhook request.
-    pub fn webhook_request(&self, took: Duration, outcome: &'static str) {
+    pub fn webhook_request(&self, took: Duration, outcome: &'static str, trace: Option<TraceContext>) {
         self.webhook_duration
-            .record(took.as_secs_f64(), &[attribute(&names::WEBHOOK_OUTCOME, outcome)]);
+            .record(took, &[attribute(&names::WEBHOOK_OUTCOME, outcome)], trace);
     }
 
     /// Counts an attempt to wake a device.
@@ -309,7 +317,7 @@ mod tests {
     #[test]
     fn only_server_errors_count_as_failed_messages() {
         let metrics = Metrics::default();
-        metrics.acknowledged(Instant::now(), Instant::now());
+        metrics.acknowledged(Instant::now(), Instant::now(), None);
         metrics.rejected_with("storage_unavailable", true);
         metrics.rejected_with("hook_unavailable", true);
         metrics.rejected_with("not_a_pusher", false);

@@ -4,15 +4,18 @@
 //! each [`Consumer`] and removes those that it accepts. After a failover or a lost response, an event is
 //! delivered again with the same ID. [`tim_core::webhook`] decides the batches and retries.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
-use tim_core::id::DatabaseName;
+use tim_core::id::{DatabaseName, NodeName};
 use tim_core::reachability::Dependency;
+use tim_core::view::View;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
-use tim_node_runtime::{Runtime, clock};
+use tim_node_runtime::{Runtime, clock, sampled};
 use tim_store::{Event, MAX_EVENTS_READ, PollPosition, Recipient, outbox};
+use tim_telemetry::Trace;
 use tokio::time::Instant;
 
 /// How often the length of a non-empty outbox is checked against its limit.
@@ -90,7 +93,30 @@ pub async fn run(runtime: Arc<Runtime>, consumers: Vec<Arc<dyn Consumer>>) {
         });
         outboxes.map(Outbox::serve).collect()
     };
-    runtime.databases.spawn_for_each(start).await;
+    tokio::select! {
+        () = runtime.databases.spawn_for_each(start) => {}
+        () = forward_traces(&runtime, &consumers) => {}
+    }
+}
+
+/// Passes the trace contexts of sampled messages to the nodes that will post their events. Never returns.
+async fn forward_traces(runtime: &Runtime, consumers: &[Arc<dyn Consumer>]) {
+    let is_webhook = |to| matches!(to, Recipient::Webhook | Recipient::Tenant(_));
+    let webhooks = Vec::from_iter(
+        consumers
+            .iter()
+            .filter(|consumer| is_webhook(consumer.recipient())),
+    );
+    let owners = |database: &DatabaseName, view: &View, _: Trace| -> BTreeSet<NodeName> {
+        let duties = webhooks
+            .iter()
+            .map(|webhook| Duty::Outbox(database, webhook.endpoint()));
+        duties.filter_map(|duty| duty.owner(view).cloned()).collect()
+    };
+    if webhooks.is_empty() {
+        std::future::pending::<()>().await;
+    }
+    sampled::forward(runtime, &owners).await;
 }
 
 /// One consumer's queue in one database.

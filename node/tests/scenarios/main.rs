@@ -129,6 +129,7 @@ mod operation {
     mod certificates;
     mod clones;
     mod concurrent_moves;
+    mod continued_traces;
     mod cutoffs;
     mod database_removal;
     mod database_servers;

@@ -26,6 +26,7 @@ pub struct Receiver {
     told: Arc<Mutex<Vec<Told>>>,
     answer: Arc<AtomicU16>,
     body: Arc<Mutex<&'static [u8]>>,
+    delay: Arc<Mutex<Duration>>,
 }
 
 impl Receiver {
@@ -36,6 +37,7 @@ impl Receiver {
             told: Arc::default(),
             answer: Arc::new(AtomicU16::new(200)),
             body: Arc::default(),
+            delay: Arc::default(),
         };
         let taking = receiver.clone();
         let take = move |uri: axum::http::Uri, headers: HeaderMap, body: Bytes| async move {
@@ -47,6 +49,10 @@ impl Receiver {
             };
             let answer = told.answer;
             taking.told.lock().unwrap().push(told);
+            let delay = *taking.delay.lock().unwrap();
+            if !delay.is_zero() {
+                tokio::time::sleep(delay).await;
+            }
             (
                 StatusCode::from_u16(answer).unwrap(),
                 *taking.body.lock().unwrap(),
@@ -65,6 +71,23 @@ impl Receiver {
     /// Sets the body of later responses.
     pub fn says(&self, body: &'static [u8]) {
         *self.body.lock().unwrap() = body;
+    }
+
+    /// Sets how long later responses take.
+    pub fn takes(&self, delay: Duration) {
+        *self.delay.lock().unwrap() = delay;
+    }
+
+    /// Starts a send hook that allows every message. Also returns the section that configures it.
+    pub async fn send_hook(directory: &std::path::Path) -> (Self, String) {
+        let hook = Self::start().await;
+        hook.says(br#"{"results": [{"action": "allow"}]}"#);
+        let secret = directory.join("hook.secret");
+        std::fs::write(&secret, "only the two of us know").unwrap();
+        let url = format!("http://127.0.0.1:{}/send", hook.port);
+        let limits = "timeout_millis = 5000\nbatch_max = 1\nrequests_max = 64";
+        let section = format!("[send_hook]\nurl = {url:?}\nsecret_file = {secret:?}\n{limits}\n");
+        (hook, section)
     }
 
     /// Returns all requests to a path so far.

@@ -20,6 +20,7 @@ use tim_node_runtime::health::requests::{Outcome, RequestKind};
 use tim_node_runtime::listener::Arrival;
 use tim_node_service::accounts::sign_on::CONSOLE_TOKEN_PREFIX;
 use tim_node_service::{Principal, Service};
+use tim_telemetry::Trace;
 use tokio::sync::oneshot;
 
 /// The role that an endpoint needs, as a type, so that its signature names it.
@@ -330,7 +331,7 @@ fn observe<'a, T: 'a>(
 ) -> Call<'a, T> {
     Box::pin(async move {
         let mut observed = Observed::begin(interface, operation);
-        let outcome = watch(service, operation, work).await;
+        let outcome = Trace::scope(observed.trace, watch(service, operation, work)).await;
         observed.note_server_error(server_error(&outcome));
         observed.end(service, outcome.as_ref().err().map(Problem::name));
         count(service, outcome.as_ref().err());
@@ -425,7 +426,7 @@ fn spawn_audited(
             cause,
             server_error,
             respond,
-        } = work.await;
+        } = Trace::scope(observed.trace, work).await;
         observed.note_server_error(server_error);
         observed.end(&service, cause);
         concerned.log(&caller, operation, cause.unwrap_or("done"));

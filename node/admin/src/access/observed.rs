@@ -6,17 +6,24 @@ use axum::response::Response;
 use std::net::IpAddr;
 use tim_node_service::Service;
 use tim_telemetry::slow::{self, Ended};
-use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+use tim_telemetry::{Kind, Span, Trace, TraceContext, attribute, names};
 use tokio::time::Instant;
 
 tokio::task_local! {
-    static CALLER: Option<TraceContext>;
+    /// The caller's span, and whether the caller has sampled it.
+    static CALLER: Option<(TraceContext, bool)>;
 }
 
 /// Makes the span of an HTTP request continue the trace in its `traceparent` header.
 pub(crate) async fn continue_trace(request: Request, next: Next) -> Response {
     let header = request.headers().get("traceparent");
-    let caller = header.and_then(|value| TraceContext::parse_any(value.to_str().ok()?));
+    let caller = header.and_then(|value| {
+        let text = value.to_str().ok()?;
+        Some((
+            TraceContext::parse_any(text)?,
+            TraceContext::parse(text).is_some(),
+        ))
+    });
     CALLER.scope(caller, next.run(request)).await
 }
 
@@ -50,11 +57,16 @@ pub(crate) struct Observed {
     operation: &'static str,
     span: Span,
     ended: Ended,
+    /// The trace that the call's messages, hooks and webhooks continue.
+    pub(crate) trace: Option<Trace>,
 }
 
 impl Observed {
     pub(crate) fn begin(interface: Interface, operation: &'static str) -> Self {
-        let parent = CALLER.try_with(|caller| *caller).ok().flatten();
+        let caller = CALLER.try_with(|caller| *caller).ok().flatten();
+        let parent = caller.map(|(context, _)| context);
+        let passed_on =
+            caller.and_then(|(context, is_sampled)| is_sampled.then_some(Trace::PassedOn(context)));
         let mut span = Span::sampled(&names::ADMIN_CALL, Kind::Server, parent);
         if span.is_recording() {
             span.set(attribute(&names::ADMIN_INTERFACE, interface.name()));
@@ -66,6 +78,7 @@ impl Observed {
         };
         Self {
             operation,
+            trace: span.context().map(Trace::Recorded).or(passed_on),
             span,
             ended,
         }

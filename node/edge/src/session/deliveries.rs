@@ -3,7 +3,9 @@
 use crate::edge::Edge;
 use std::collections::VecDeque;
 use std::time::SystemTime;
+use tim_core::conversation::Entry;
 use tim_core::id::MessageKey;
+use tim_telemetry::slow::{self, Delivery, Stage};
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tokio::time::Instant;
 
@@ -12,8 +14,31 @@ use tokio::time::Instant;
 struct InFlight {
     sync_id: u32,
     key: MessageKey,
+    /// The message's ID in the protocol.
+    id: i64,
     since: Instant,
     span: Span,
+}
+
+impl InFlight {
+    /// Records the delivery if it was slow. One that ends sooner without a confirmation is no failure: a
+    /// client may disconnect at any time, and gets the message after its next login.
+    fn end(&mut self, outcome: &'static str, now: Instant) {
+        if slow::is_slow(now.saturating_duration_since(self.since)) {
+            let delivery = Delivery {
+                stage: Stage::Confirmation,
+                place: "",
+                since: self.since,
+                error: (outcome != "confirmed").then_some("unconfirmed"),
+                message: (self.key.0, self.id),
+                parent: None,
+            };
+            slow::record_delivery(&delivery, &mut self.span);
+        }
+        if self.span.is_recording() {
+            self.span.set(attribute(&names::DELIVER_OUTCOME, outcome));
+        }
+    }
 }
 
 /// A session's deliveries in flight. Boxed, because nearly all sessions are idle and have none.
@@ -43,7 +68,8 @@ impl Deliveries {
     }
 
     /// Records that a frame was sent under `sync_id`.
-    pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, key: MessageKey, now: Instant) {
+    pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, entry: &Entry, now: Instant) {
+        let key = entry.key;
         let UnderWay { in_flight, traces } = &mut **self.0.get_or_insert_default();
         let span = match traces.iter().position(|(traced, ..)| *traced == key) {
             None => Span::none(),
@@ -58,7 +84,12 @@ impl Deliveries {
         });
         if late {
             let before = in_flight.len();
-            in_flight.retain(|delivery| delivery.key != key);
+            in_flight.retain_mut(|delivery| {
+                if delivery.key == key {
+                    delivery.end("timed_out", now);
+                }
+                delivery.key != key
+            });
             if in_flight.len() < before {
                 edge.runtime.metrics.redelivered.add(1, &[]);
             }
@@ -69,6 +100,7 @@ impl Deliveries {
         in_flight.push_back(InFlight {
             sync_id,
             key,
+            id: entry.wire_id(),
             since: now,
             span,
         });
@@ -86,8 +118,9 @@ impl Deliveries {
             {
                 count += 1;
                 let latency = now.saturating_duration_since(delivery.since);
-                metrics.delivery_duration.record(latency.as_secs_f64(), &[]);
-                end(&mut delivery.span, "confirmed");
+                delivery.end("confirmed", now);
+                let trace = delivery.span.context();
+                metrics.delivery_duration.record(latency, &[], trace);
             }
         }
         if count > 0 {
@@ -103,14 +136,8 @@ impl Drop for Deliveries {
     fn drop(&mut self) {
         if let Some(under_way) = &mut self.0 {
             for delivery in &mut under_way.in_flight {
-                end(&mut delivery.span, "gone");
+                delivery.end("gone", Instant::now());
             }
         }
-    }
-}
-
-fn end(span: &mut Span, outcome: &'static str) {
-    if span.is_recording() {
-        span.set(attribute(&names::DELIVER_OUTCOME, outcome));
     }
 }

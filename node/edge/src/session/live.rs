@@ -584,7 +584,7 @@ impl Live {
             (Some(frame), sync_id) => {
                 batch.out.push(frame);
                 if let Some(sync_id) = sync_id {
-                    self.deliveries.sent(edge, sync_id, entry.key, batch.now.instant);
+                    self.deliveries.sent(edge, sync_id, entry, batch.now.instant);
                 }
             }
             // Confirm an unsent entry here, or it would block everything behind it.

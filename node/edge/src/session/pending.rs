@@ -36,11 +36,22 @@ pub(crate) struct Pending {
     pub(crate) span: Span,
     /// The `error.type` if the server has failed.
     pub(crate) server_error: Option<&'static str>,
+    pub(crate) is_observed: bool,
 }
 
 /// This also records a slow message whose sender has left before the outcome.
 impl Drop for Pending {
     fn drop(&mut self) {
+        self.observe();
+    }
+}
+
+impl Pending {
+    /// Records the message once if it was slow or has failed, which gives it a span.
+    pub(crate) fn observe(&mut self) {
+        if std::mem::replace(&mut self.is_observed, true) {
+            return;
+        }
         if self.submitted > self.since && slow::is_worth_explaining(self.submitted - self.since) {
             waits::attach(self.key.0, || {
                 vec![Wait::new(Cause::SendHook, "", self.since, self.submitted)]
@@ -199,6 +210,7 @@ mod tests {
             submitted: Instant::now(),
             span: Span::none(),
             server_error: None,
+            is_observed: false,
         }
     }
 

@@ -55,6 +55,10 @@ impl Delays {
         }
     }
 
+    pub(super) fn turn_began(&self) -> Instant {
+        self.now
+    }
+
     pub(super) fn arrived(&mut self, key: MessageKey) {
         if self.arrivals.len() < MESSAGES_MAX {
             self.arrivals.entry(key).or_insert(Arrival {

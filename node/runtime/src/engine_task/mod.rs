@@ -4,6 +4,7 @@
 //! Transactions and peer calls run elsewhere and post their results back.
 
 mod delays;
+mod lookups;
 mod merging;
 mod spans;
 mod worker;

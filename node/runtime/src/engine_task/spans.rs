@@ -42,6 +42,10 @@ struct AtHome {
 pub(super) struct CommitSpans(Vec<Span>);
 
 impl CommitSpans {
+    pub(super) fn context(&self) -> Option<TraceContext> {
+        self.0.first()?.context()
+    }
+
     pub(super) fn end(self, failure: Option<&'static Cause>) {
         for mut span in self.0.into_iter().rev() {
             if let Some(cause) = failure {

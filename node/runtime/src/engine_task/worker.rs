@@ -2,19 +2,20 @@
 
 use super::Parts;
 use super::delays::{Delays, ForShard};
+use super::lookups::Lookups;
 use super::merging::Merging;
 use super::spans::Traced;
 use crate::clock;
 use crate::engine::{Command, Engine, Input, Reply};
 use crate::metrics::Metrics;
 use crate::peers::ToPeer;
-use crate::session::Input as SessionInput;
+use crate::session::{Input as SessionInput, Traces};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_core::conversation::{BatchResult, ConversationBatch, ConversationOutcome};
-use tim_core::delivery::Committed;
+use tim_core::delivery::{Committed, Push};
 use tim_core::engine::{Effect, PeerMessage, Shard, Sink};
 use tim_core::home::RequestId;
 use tim_core::id::{DatabaseName, NodeName, SessionId};
@@ -37,6 +38,7 @@ struct Worker {
     parts: Arc<Parts>,
     traced: Traced,
     delays: Delays,
+    lookups: Lookups,
     /// Start times of look-ups at peers.
     asked_at: HashMap<u64, Instant>,
     /// When the view changed, until all sessions are registered again. Only on shard 0.
@@ -64,6 +66,7 @@ pub(super) async fn run(
         parts,
         traced: Traced::default(),
         delays: Delays::new(),
+        lookups: Lookups::new(Instant::now()),
         asked_at: HashMap::new(),
         repairing: None,
         told: HashMap::new(),
@@ -115,12 +118,12 @@ impl Worker {
                 self.observe(shard, &input, trace);
                 shard.handle(now, input, self);
             }
-            Command::Tell(_, _, reply) if self.told.len() >= TOLD_MAX / self.engine.shards.len() => {
+            Command::Tell(.., reply) if self.told.len() >= TOLD_MAX / self.engine.shards.len() => {
                 drop(reply.send(Outcome::Busy));
             }
-            Command::Tell(session, input, reply) => {
+            Command::Tell(session, input, trace, reply) => {
                 self.told.insert(session, reply);
-                self.observe(shard, &input, None);
+                self.observe(shard, &input, trace);
                 shard.handle(now, input, self);
             }
             Command::Merge(submissions, reply) => {
@@ -177,11 +180,12 @@ impl Worker {
                 self.traced.arrived(submission.key, trace);
             }
             Input::BatchDone(_, result) if is_fenced(result) => self.delays.fenced(),
-            Input::Received(_, PeerMessage::LookupAnswer(request, _))
-            | Input::SendFailed(_, PeerMessage::Lookup(request, ..)) => {
+            Input::Received(node, PeerMessage::LookupAnswer(request, _))
+            | Input::SendFailed(node, PeerMessage::Lookup(request, ..)) => {
                 if let Some(asked) = self.asked_at.remove(request) {
-                    let seconds = asked.elapsed().as_secs_f64();
-                    self.parts.metrics.lookup_duration.record(seconds, &[]);
+                    let took = asked.elapsed();
+                    self.parts.metrics.lookup_duration.record(took.as_secs_f64(), &[]);
+                    self.lookups.ended(node, took, self.delays.turn_began());
                 }
             }
             Input::Imported(opened, _) => self.parts.departures.imported(opened),
@@ -233,7 +237,7 @@ impl Worker {
                     .left(entry.key, lane.conversation, &self.parts.databases);
                 Vec::new()
             }
-            PeerMessage::Deliver(pushes) => self.traced.sending(pushes),
+            PeerMessage::Deliver(pushes) => self.sending(pushes),
             PeerMessage::Lookup(request, ..) => {
                 self.asked_at.insert(*request, Instant::now());
                 Vec::new()
@@ -250,6 +254,13 @@ impl Worker {
         }
     }
 
+    /// Ends the lookups of entries that leave their home, and returns their trace contexts.
+    fn sending(&mut self, pushes: &[Push]) -> Traces {
+        let traces = self.traced.sending(pushes);
+        self.lookups.sending(pushes, &traces, self.delays.turn_began());
+        traces
+    }
+
     fn run_batch(&mut self, request: RequestId, database: DatabaseName, batches: Vec<ConversationBatch>) {
         let messages: usize = batches.iter().map(|batch| batch.submissions.len()).sum();
         let spans = self
@@ -261,7 +272,8 @@ impl Worker {
         tokio::spawn(async move {
             let begun = Instant::now();
             let (result, cause) = parts.databases.run_batch(&database, batches).await;
-            record_batch(&parts.metrics, &database, messages, begun.elapsed(), &result);
+            let measured = (begun.elapsed(), spans.context());
+            record_batch(&parts.metrics, &database, messages, measured, &result);
             spans.end(cause);
             for_shard.end(&database);
             engine.post(Input::BatchDone(request, result));
@@ -312,8 +324,8 @@ impl Sink for Worker {
                 }
             }
             Effect::Deliver(pushes) => {
-                let traces = self.traced.sending(&pushes);
-                sessions.deliver(pushes, &traces);
+                let traces = self.sending(&pushes);
+                self.parts.sessions.deliver(pushes, &traces);
             }
             Effect::Registered(session) => {
                 drop(sessions.post(session, SessionInput::Core(Box::new(session::Event::Registered))));
@@ -335,6 +347,7 @@ impl Sink for Worker {
 
     fn committed(&mut self, entries: &[Committed]) {
         self.traced.looking_up(entries);
+        self.lookups.committed(entries, self.delays.turn_began());
     }
 }
 
@@ -351,11 +364,11 @@ fn record_batch(
     metrics: &Metrics,
     database: &DatabaseName,
     messages: usize,
-    took: Duration,
+    (took, trace): (Duration, Option<TraceContext>),
     result: &BatchResult,
 ) {
     let label = [attribute(&names::DATABASE_NAME, database.as_str().to_owned())];
-    metrics.commit_duration.record(took.as_secs_f64(), &label);
+    metrics.commit_duration.record(took, &label, trace);
     metrics.commit_batch_size.record(messages as f64, &label);
     let BatchResult::Committed(outcomes) = result else {
         return;

@@ -7,6 +7,7 @@ use super::{ToPeer, convert};
 use crate::backlog::Backlog;
 use crate::engine::Input;
 use crate::session::{Recipients, Relayed};
+use crate::{clock, slow_deliveries};
 use std::sync::Arc;
 use tim_cluster::links::Link;
 use tim_core::engine::PeerMessage;
@@ -16,6 +17,7 @@ use tim_peer::{passwords, presence};
 use tim_proto::peer::v1 as peer;
 use tim_proto::peer::v1::exchange_request::Request;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 /// A relay request takes no further message once it has this many bytes.
 const RELAYED_BYTES_AT_ONCE: usize = 2 << 20;
@@ -34,6 +36,8 @@ pub(super) async fn carry_deliveries(
     let mut transport: Option<Transport> = None;
     while let Some(batch) = queue.next().await {
         let mut bytes = 0;
+        let since = Instant::now();
+        let sent_unix_millis = clock::wall_ms();
         if transport.as_ref().is_none_or(Transport::is_over) {
             transport = Transport::open(&way, &presence).await;
         }
@@ -62,13 +66,18 @@ pub(super) async fn carry_deliveries(
         // Dropping these is safe: sessions fetch missed entries themselves, and the next heartbeat repeats an
         // eviction.
         if let Some(transport) = &mut transport {
-            for request in convert::deliver_requests(delivered) {
+            for mut request in convert::deliver_requests(delivered) {
+                request.sent_unix_millis = sent_unix_millis;
                 transport.send(&way.to, Request::Deliver(request)).await;
             }
             relay(&way, transport, relayed).await;
             if !sessions.is_empty() {
                 let ended = peer::EndSessionsRequest { sessions };
                 transport.send(&way.to, Request::EndSessions(ended)).await;
+            }
+        } else {
+            for (pushes, traces) in delivered {
+                slow_deliveries::unreachable(&way.to, since, &pushes, &traces);
             }
         }
         waiting_bytes.give_back(bytes);

@@ -17,9 +17,11 @@ use tim_catalogue::protocol::REFUSED_BY_HOOK;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::session::Envelope;
-use tim_telemetry::TraceContext;
+use tim_telemetry::Trace;
+use tim_telemetry::waits::{self, Cause};
 use tim_wire::structs::operation::BUSINESS;
 use tim_wire::{ErrorCode, IdScheme, TimMessage};
+use tokio::time::Instant;
 
 /// An authorised draft that must pass [`SendPath::call_send_hook`].
 #[derive(Debug)]
@@ -143,13 +145,21 @@ impl SendPath {
         Ok(self.send_hooks.of(tenant.as_ref()).is_some())
     }
 
+    /// Like [`Self::call_send_hook`], for a request whose task does nothing else meanwhile.
+    pub(super) async fn await_send_hook(&self, unmoderated: Box<Unmoderated>) -> Result<Draft, Error> {
+        let since = Instant::now();
+        let draft = self.call_send_hook(unmoderated, Trace::current()).await;
+        waits::note(Cause::SendHook, "", since, Instant::now());
+        draft
+    }
+
     /// Calls the send hook and returns the draft to submit. Calls may overlap, so the caller must restore
     /// their order.
     #[crate::boxed]
     pub async fn call_send_hook(
         &self,
         unmoderated: Box<Unmoderated>,
-        trace: Option<TraceContext>,
+        trace: Option<Trace>,
     ) -> Result<Draft, Error> {
         let Unmoderated { mut draft, subject } = *unmoderated;
         let Some(hook) = self.send_hooks.of(subject.tenant.as_ref()) else {
@@ -207,7 +217,7 @@ impl SendPath {
             is_partial: true,
             content: decode(&Body::new(message, room).seal(from, to, None).0)?,
         };
-        match hook.check(item, None).await? {
+        match hook.check(item, Trace::current()).await? {
             Verdict::Allow => Ok(text),
             Verdict::Replace { content } => Ok(content.0.data_string.unwrap_or_default()),
             Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),

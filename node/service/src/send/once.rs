@@ -73,7 +73,7 @@ impl SendPath {
             Prepared::Store(draft) => draft,
             Prepared::Moderate(mut unmoderated) => {
                 unmoderated.draft.submission.content_hash = ContentHash::ANY;
-                self.call_send_hook(unmoderated, None).await?
+                self.await_send_hook(unmoderated).await?
             }
             Prepared::Relay(_) => return Err(not_stored()),
         };

@@ -44,7 +44,7 @@ impl SendPath {
         match self.prepare(principal, command).await? {
             Prepared::Store(draft) => Box::pin(self.commit_prepared(draft)).await,
             Prepared::Moderate(unmoderated) => {
-                let draft = self.call_send_hook(unmoderated, None).await?;
+                let draft = self.await_send_hook(unmoderated).await?;
                 Box::pin(self.commit_prepared(draft)).await
             }
             Prepared::Relay(relay) => {

@@ -14,7 +14,7 @@ use tim_config::shown_address;
 use tim_http::Response;
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, clock};
-use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+use tim_telemetry::{BatchCall, Trace, names};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -30,14 +30,14 @@ const RESPONSE_EXTRA_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) item: Item,
-    pub(super) trace: Option<TraceContext>,
+    pub(super) trace: Option<Trace>,
     pub(super) reply: oneshot::Sender<Verdict>,
 }
 
 struct Batch {
     body: Bytes,
     replies: Vec<oneshot::Sender<Verdict>>,
-    span: Span,
+    call: BatchCall,
 }
 
 struct Endpoint {
@@ -96,23 +96,19 @@ impl Batch {
     fn fill(cluster: &str, jobs: impl Iterator<Item = Job>, count_max: usize) -> Self {
         let mut body = RequestBody::new(cluster);
         let mut replies = Vec::new();
-        let mut span = Span::root(&names::SEND_HOOK_CALL, Kind::Client);
+        let mut traces = Vec::new();
         for Job { item, trace, reply } in jobs.filter(|job| !job.reply.is_closed()) {
             body.push(&item);
             replies.push(reply);
-            if let Some(trace) = trace {
-                span.link(trace);
-            }
+            traces.extend(trace);
             if replies.len() >= count_max || body.bytes() >= BATCH_BYTES {
                 break;
             }
         }
-        let count = i64::try_from(replies.len()).unwrap_or(i64::MAX);
-        span.set(attribute(&names::MESSAGING_BATCH_MESSAGE_COUNT, count));
         Self {
             body: body.finish(),
+            call: BatchCall::begin(&names::SEND_HOOK_CALL, replies.len(), &traces),
             replies,
-            span,
         }
     }
 }
@@ -120,7 +116,7 @@ impl Batch {
 impl Endpoint {
     /// Sends a batch, passes on its verdicts and reports the endpoint's health.
     async fn resolve(&self, mut batch: Batch) {
-        let call = async { protocol::verdicts(&self.post(&batch.body).await?, batch.replies.len()) };
+        let call = async { protocol::verdicts(&self.post(&batch).await?, batch.replies.len()) };
         let verdicts = tokio::time::timeout(self.timeout, call).await;
         let late = |_| Err(format!("no response within {} ms", self.timeout.as_millis()));
         let problem = match verdicts.unwrap_or_else(late) {
@@ -132,7 +128,7 @@ impl Endpoint {
                 None
             }
             Err(reason) => {
-                batch.span.fail(HOOK_UNAVAILABLE.name);
+                batch.call.span.fail(HOOK_UNAVAILABLE.name);
                 let url = shown_address(&self.url);
                 let observed = format!("{url} (send_hook.url): {reason}");
                 Some(Report::new(&HOOK_UNAVAILABLE, observed))
@@ -143,17 +139,18 @@ impl Endpoint {
             .observe(self.component.clone(), Effect::Told, problem);
     }
 
-    async fn post(&self, body: &Bytes) -> Result<Bytes, String> {
-        let sent = self.secret.attempt(|key| self.send(body, key), trial).await;
+    async fn post(&self, batch: &Batch) -> Result<Bytes, String> {
+        let sent = self.secret.attempt(|key| self.send(batch, key), trial).await;
         let response = sent.map_err(|reason| format!("send_hook.secret_file: {reason}"))??;
-        let bytes_max = 2 * body.len() + RESPONSE_EXTRA_BYTES;
+        let bytes_max = 2 * batch.body.len() + RESPONSE_EXTRA_BYTES;
         self.outgoing.content(response, bytes_max).await
     }
 
-    async fn send(&self, body: &Bytes, key: Vec<u8>) -> Result<Response, String> {
+    async fn send(&self, Batch { body, call, .. }: &Batch, key: Vec<u8>) -> Result<Response, String> {
         let request = || {
             let mut request = Request::post(&self.url).header("content-type", "application/json");
-            for (name, value) in signature(&key, clock::wall_ms() / 1_000, body) {
+            let signature = signature(&key, clock::wall_ms() / 1_000, body);
+            for (name, value) in signature.into_iter().chain(call.header()) {
                 request = request.header(name, value);
             }
             let request = request.body(body.clone());

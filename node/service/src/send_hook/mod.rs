@@ -17,7 +17,7 @@ use tim_config::HookFailure;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, setting_of};
-use tim_telemetry::{Counter, Histogram, TraceContext, attribute, counter, histogram, names};
+use tim_telemetry::{Counter, Latency, Trace, attribute, counter, latency_histogram, names};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -31,7 +31,7 @@ pub(crate) struct SendHook {
     timeout: Duration,
     on_failure: HookFailure,
     messages: Counter,
-    duration: Histogram,
+    duration: Latency,
 }
 
 impl SendHook {
@@ -64,12 +64,12 @@ impl SendHook {
             timeout: Duration::from_millis(config.timeout_millis),
             on_failure: config.on_failure,
             messages: counter(&names::SEND_HOOK_MESSAGES),
-            duration: histogram(&names::SEND_HOOK_DURATION),
+            duration: latency_histogram(&names::SEND_HOOK_DURATION),
         })
     }
 
     /// Returns the endpoint's verdict, or the configured result if there is none by the deadline.
-    pub(crate) async fn check(&self, item: Item, trace: Option<TraceContext>) -> Result<Verdict, Error> {
+    pub(crate) async fn check(&self, item: Item, trace: Option<Trace>) -> Result<Verdict, Error> {
         let since = Instant::now();
         let (reply, verdict) = oneshot::channel();
         // A full queue drops the job, and with it `reply`.
@@ -84,7 +84,8 @@ impl SendHook {
         };
         self.messages
             .add(1, &[attribute(&names::SEND_HOOK_OUTCOME, outcome)]);
-        self.duration.record(since.elapsed().as_secs_f64(), &[]);
+        self.duration
+            .record(since.elapsed(), &[], trace.and_then(Trace::recorded));
         match (verdict, self.on_failure) {
             (Some(verdict), _) => Ok(verdict),
             (None, HookFailure::Allow) => Ok(Verdict::Allow),

@@ -84,6 +84,9 @@ fn event(detailed: &Detailed) -> Option<Value> {
     if let Some(tenant) = &detailed.tenant {
         json["tenant"] = Value::from(tenant.as_str());
     }
+    if let Some(trace) = detailed.trace {
+        json["traceparent"] = Value::from(trace.context().traceparent());
+    }
     json["id"] = Value::from(event_id(event));
     json["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);
     Some(json)

@@ -17,6 +17,7 @@ use tim_core::tenant::Tenant;
 use tim_federation::Address;
 use tim_node_runtime::Runtime;
 use tim_store::{Event, EventBody, MemberStateId};
+use tim_telemetry::Trace;
 
 /// The most recipients that one event names.
 pub(super) const RECIPIENTS_MAX: usize = 1_000;
@@ -53,6 +54,8 @@ pub(super) struct Detailed {
     pub(super) wants_content: bool,
     /// The stored size of the content, which [`with_content`] reads.
     pub(super) content_bytes: usize,
+    /// Set if its message is traced.
+    pub(super) trace: Option<Trace>,
 }
 
 impl Detailed {
@@ -103,7 +106,7 @@ pub(super) async fn add(
         Vec::new()
     };
     let mut detailed = Vec::with_capacity(events.len());
-    for (index, event) in events.into_iter().enumerate() {
+    for (index, mut event) in events.into_iter().enumerate() {
         let offline = match (&event.happened, &direct) {
             (Some(EventBody::Message { conversation, to, .. }), Some(direct)) => Some(Arc::new(Offline {
                 accounts: Vec::from_iter(direct.get(&(*conversation, to.clone())).cloned()),
@@ -116,6 +119,7 @@ pub(super) async fn add(
         let tenant = tenant_of(runtime, &event).await?;
         detailed.push(Detailed {
             tenant,
+            trace: entry_of(&mut event).and_then(|entry| runtime.engine.sampled.get(&entry.key)),
             termtyp: offline.as_ref().and_then(|_| termtyps.next()),
             event,
             offline,

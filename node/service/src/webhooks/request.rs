@@ -9,6 +9,7 @@ use tim_config::reloaded::Trial;
 use tim_core::reachability::Dependency;
 use tim_core::webhook::Failure;
 use tim_node_runtime::{Runtime, clock};
+use tim_telemetry::BatchCall;
 use tokio::time::Instant;
 
 pub(super) const CONTENT_TOO_LARGE: u16 = 413;
@@ -58,9 +59,10 @@ impl Poster {
         runtime: &Runtime,
         dependency: &Dependency,
         (url, secret): (&str, Option<&[u8]>),
-        mut headers: Vec<(&'static str, String)>,
+        (mut headers, call): (Vec<(&'static str, String)>, Option<&BatchCall>),
         body: Vec<u8>,
     ) -> Result<usize, Refusal> {
+        headers.extend(call.and_then(BatchCall::header));
         if let Some(secret) = secret {
             headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
         }
@@ -74,7 +76,8 @@ impl Poster {
             })
             .await;
         let outcome = if posted.is_ok() { "accepted" } else { "failed" };
-        runtime.metrics.webhook_request(begun.elapsed(), outcome);
+        let trace = call.and_then(|call| call.span.context());
+        runtime.metrics.webhook_request(begun.elapsed(), outcome, trace);
         posted.map(|()| bytes)
     }
 

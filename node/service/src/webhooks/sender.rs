@@ -20,6 +20,8 @@ use tim_core::webhook::Kind;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::{Component, Effect, setting_of};
 use tim_store::{Event, EventBody, Recipient};
+use tim_telemetry::BatchCall;
+use tim_telemetry::names::WEBHOOK_POST;
 
 /// Concurrent requests to the login state endpoint, which takes one event per request.
 const STATES_AT_ONCE: usize = 8;
@@ -179,9 +181,14 @@ impl Endpoint {
                 Err(report) if accepted.is_empty() => return Err(unreadable(report)),
                 Err(report) => return Ok((accepted, Err(Refusal::NoResponse(unreadable(report))))),
             };
-            match self.send_batch(&batch).await {
+            let traces = Vec::from_iter(events[..count].iter().filter_map(|event| event.trace));
+            let mut call = BatchCall::begin(&WEBHOOK_POST, batch.len(), &traces);
+            match self.send_batch(&batch, &call).await {
                 Ok(sent) => bytes += sent,
-                Err(refusal) => return Ok((accepted, Err(refusal))),
+                Err(refusal) => {
+                    call.span.fail(causes::WEBHOOK_FAILS.name);
+                    return Ok((accepted, Err(refusal)));
+                }
             }
             accepted.extend(events.drain(..count).map(|detailed| detailed.event));
         }
@@ -199,17 +206,21 @@ impl Endpoint {
     }
 
     /// Returns the request's size.
-    async fn send_batch(&self, events: &[Value]) -> Result<usize, Refusal> {
+    async fn send_batch(&self, events: &[Value], call: &BatchCall) -> Result<usize, Refusal> {
         let config = &self.config;
         let cluster = &self.runtime.config.node.cluster_id;
         let mut answer = self
-            .post(&config.url, Vec::new(), body::batch(cluster, events))
+            .post(
+                &config.url,
+                (Vec::new(), Some(call)),
+                body::batch(cluster, events),
+            )
             .await;
         if let (Err(Refusal::Status(CONTENT_TOO_LARGE)), [event]) = (&answer, events)
             && let Some(shorter) = body::without_content(event)
         {
             let body = body::batch(cluster, &[shorter]);
-            answer = self.post(&config.url, Vec::new(), body).await;
+            answer = self.post(&config.url, (Vec::new(), Some(call)), body).await;
             if answer.is_ok() {
                 self.runtime.metrics.webhook_events(1, "content_omitted");
                 tracing::warn!(
@@ -235,7 +246,7 @@ impl Endpoint {
                 {
                     let headers = vec![("tim-event-id", event_id(&event))];
                     let url = &self.config.login_states_url;
-                    if let Err(problem) = self.post(url, headers, body).await {
+                    if let Err(problem) = self.post(url, (headers, None), body).await {
                         return (accepted, Err(problem));
                     }
                 }
@@ -268,7 +279,7 @@ impl Endpoint {
     async fn post(
         &self,
         url: &str,
-        headers: Vec<(&'static str, String)>,
+        (headers, call): (Vec<(&'static str, String)>, Option<&BatchCall>),
         body: Vec<u8>,
     ) -> Result<usize, Refusal> {
         let post = |key: Option<Vec<u8>>| {
@@ -280,7 +291,7 @@ impl Endpoint {
                         &self.runtime,
                         &self.dependency,
                         (url, key.as_deref()),
-                        headers,
+                        (headers, call),
                         body,
                     )
                     .await

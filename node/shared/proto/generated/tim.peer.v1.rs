@@ -2816,6 +2816,9 @@ pub struct DeliverRequest {
     pub entries: ::prost::alloc::vec::Vec<DeliverEntry>,
     #[prost(message, repeated, tag = "2")]
     pub pushes: ::prost::alloc::vec::Vec<Push>,
+    /// The sender's clock, by which the receiver notices a slow transit. Zero if unknown.
+    #[prost(int64, tag = "3")]
+    pub sent_unix_millis: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliverEntry {

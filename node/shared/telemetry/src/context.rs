@@ -96,6 +96,10 @@ impl TraceContext {
         )
     }
 
+    pub(crate) fn unsampled_traceparent(&self) -> String {
+        Self { flags: 0, ..*self }.traceparent()
+    }
+
     /// Reads the context from the metadata of a gRPC call; `None` when there is none or it is not sampled.
     pub fn extract(metadata: &MetadataMap) -> Option<Self> {
         Self::parse(metadata.get(TRACEPARENT)?.to_str().ok()?)

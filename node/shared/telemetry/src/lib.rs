@@ -15,7 +15,9 @@
 #![allow(missing_docs, reason = "internal crate")]
 
 mod context;
+mod continued;
 mod environment;
+mod exemplars;
 mod exporters;
 mod instruments;
 mod ledger;
@@ -32,6 +34,8 @@ mod start;
 pub mod waits;
 
 pub use context::TraceContext;
+pub use continued::{BatchCall, Trace};
+pub use exemplars::{Latency, OPEN_METRICS, latency_histogram, open_metrics};
 pub use instruments::{
     Counter, Gauge, Histogram, UpDownCounter, attribute, counter, gauge, histogram, observe_f64,
     observe_f64_counter, observe_i64, observe_u64, observe_u64_counter, up_down_counter,

@@ -1,4 +1,4 @@
-//! One trace for an operation that outlives processes, such as a repartition.
+//! One trace for an operation that outlives processes, such as a repartition or a message.
 //!
 //! Each process derives the trace ID and the root span's ID from the operation's ID, so no context is stored
 //! or sent. The root span is emitted last, by the process that records the result.
@@ -51,7 +51,15 @@ impl OperationTrace {
             .ok()
             .filter(|_| digits.len() == 32);
         let mix = |hash: u128, byte: u8| (hash ^ u128::from(byte)).wrapping_mul(FNV_PRIME);
-        let trace = uuid.unwrap_or_else(|| operation_id.bytes().fold(FNV_OFFSET, mix));
+        Self::with_id(uuid.unwrap_or_else(|| operation_id.bytes().fold(FNV_OFFSET, mix)))
+    }
+
+    /// The trace ID is the message's key, which every node on its way knows.
+    pub fn of_message(key: [u8; 16]) -> Self {
+        Self::with_id(u128::from_be_bytes(key))
+    }
+
+    fn with_id(trace: u128) -> Self {
         let span = (trace >> 64) as u64 ^ trace as u64;
         // Zero is not a valid ID.
         Self(TraceContext::sampled(trace.max(1), span.max(1)))
@@ -64,8 +72,17 @@ impl OperationTrace {
 
     /// Starts the root span, if traces are exported.
     pub fn root(self, name: &SpanName, start: SystemTime) -> Span {
+        self.as_root(|| Span::root_since(name, Kind::Internal, start))
+    }
+
+    /// Starts the root span, with the probability of the sampling ratio.
+    pub fn sampled_root(self, name: &SpanName, kind: Kind) -> Span {
+        self.as_root(|| Span::root(name, kind))
+    }
+
+    pub(crate) fn as_root(self, start: impl FnOnce() -> Span) -> Span {
         ROOT.set(Some(self.0));
-        let span = Span::root_since(name, Kind::Internal, start);
+        let span = start();
         ROOT.set(None);
         span
     }

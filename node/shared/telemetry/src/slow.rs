@@ -1,23 +1,42 @@
-//! Records the requests that were slow or have failed, whatever the sampling ratio, within a rate limit.
+//! Records the requests and deliveries that were slow or have failed, whatever the sampling ratio, within
+//! a rate limit.
 //!
 //! Such a request gets a trace with a span for each of its [waits](crate::waits), a log line, and a place in
 //! the node's status. All are built when it ends, so that a fast request costs one comparison.
 
 use crate::names::{self, SpanName};
-use crate::waits::{self, Wait};
-use crate::{Kind, Span, TraceContext, attribute};
+use crate::span::is_exporting;
+use crate::waits::{self, Cause, Wait};
+use crate::{Kind, OperationTrace, Span, TraceContext, attribute, with_trace};
 use opentelemetry::KeyValue;
 use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
-/// How many requests are recorded in a second.
-const PER_SECOND_MAX: u32 = 10;
 /// How many requests [`recent`] returns.
 const RECENT_MAX: usize = 20;
+
+/// Each has its own rate limit, so that the deliveries to a large room or to slow clients hide no request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Class {
+    Request,
+    Delivery,
+    /// A delivery that has waited for its client. It says nothing about the node, so the status omits it.
+    Confirmation,
+}
+
+impl Class {
+    fn per_second_max(self) -> u32 {
+        match self {
+            Self::Request => 10,
+            Self::Delivery => 5,
+            Self::Confirmation => 2,
+        }
+    }
+}
 
 /// A request that has just ended.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +64,32 @@ impl Ended {
             parent: None,
         }
     }
+}
+
+/// The stages of a delivery after the commit. Each is timed by the node on which it ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// On the home, until it knows the recipient's sessions.
+    Lookup,
+    /// From the home to the recipient's node.
+    Transit,
+    /// From there to the client's confirmation.
+    Confirmation,
+}
+
+/// A stage of a message's delivery that has just ended.
+#[derive(Debug, Clone, Copy)]
+pub struct Delivery<'a> {
+    pub stage: Stage,
+    /// The node that it has waited for, or empty.
+    pub place: &'a str,
+    pub since: Instant,
+    /// The `error.type` if it has failed.
+    pub error: Option<&'static str>,
+    /// The message's key, and its ID in the protocol.
+    pub message: ([u8; 16], i64),
+    /// Set if the message is sampled.
+    pub parent: Option<TraceContext>,
 }
 
 /// A recorded request.
@@ -86,18 +131,19 @@ pub struct Counts {
 
 #[derive(Default)]
 struct State {
-    /// When the current second of the rate limit began, and how many requests it has had.
-    second: Option<(Instant, u32)>,
+    /// For each [`Class`], when the current second of its rate limit began, and how many it has had.
+    seconds: [Option<(Instant, u32)>; 3],
     recent: VecDeque<(Instant, SlowRequest)>,
     counts: Counts,
 }
 
 impl State {
-    fn admit(&mut self, now: Instant) -> bool {
+    fn admit(&mut self, class: Class, now: Instant) -> bool {
         let is_current = |(start, _): &(Instant, u32)| now.duration_since(*start) < Duration::from_secs(1);
-        let (start, count) = self.second.filter(is_current).unwrap_or((now, 0));
-        self.second = Some((start, count.saturating_add(1)));
-        let is_admitted = count < PER_SECOND_MAX;
+        let second = &mut self.seconds[class as usize];
+        let (start, count) = second.filter(is_current).unwrap_or((now, 0));
+        *second = Some((start, count.saturating_add(1)));
+        let is_admitted = count < class.per_second_max();
         if is_admitted {
             self.counts.recorded += 1;
         } else {
@@ -144,10 +190,15 @@ pub fn is_worth_explaining(duration: Duration) -> bool {
     with(|recorder| duration >= recorder.threshold / 4).unwrap_or(false)
 }
 
+/// Returns whether something that has taken this long is recorded.
+pub fn is_slow(duration: Duration) -> bool {
+    with(|recorder| duration >= recorder.threshold).unwrap_or(false)
+}
+
 /// Returns the latest recorded requests, newest first.
 pub fn recent() -> Vec<SlowRequest> {
     let list = |recorder: &Recorder| {
-        let state = recorder.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = recorder.state();
         let aged = |(ended, request): &(Instant, SlowRequest)| SlowRequest {
             age: ended.elapsed(),
             ..request.clone()
@@ -158,14 +209,7 @@ pub fn recent() -> Vec<SlowRequest> {
 }
 
 pub fn counts() -> Counts {
-    let read = |recorder: &Recorder| {
-        recorder
-            .state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .counts
-    };
-    with(read).unwrap_or_default()
+    with(|recorder| recorder.state().counts).unwrap_or_default()
 }
 
 /// Records a request if it was slow or has failed. Call it in the task that has done the request's work.
@@ -181,20 +225,54 @@ pub fn observe(ended: &Ended, span: &mut Span) {
         if duration < recorder.threshold && ended.server_error.is_none() {
             return;
         }
-        let state = || recorder.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if !state().admit(now) {
+        if !recorder.state().admit(Class::Request, now) {
             return;
         }
         waits.extend(waits::of_task(ended.since));
         waits.sort_by_key(|wait| Reverse(wait.duration()));
         waits.truncate(waits::PER_REQUEST_MAX);
-        let timeline = waits::timeline(&waits, ended.since, now);
-        trace(ended, &timeline, now, span);
+        recorder.record(Class::Request, ended, &waits, now, span);
+    });
+}
+
+/// Records a delivery that was [slow](is_slow) or has failed, in the trace of its message. `span` is its
+/// span, which is replaced if it was not sampled.
+pub fn record_delivery(delivery: &Delivery<'_>, span: &mut Span) {
+    let (class, detail, cause) = match delivery.stage {
+        Stage::Lookup => (Class::Delivery, "lookup", Cause::Presence),
+        Stage::Transit => (Class::Delivery, "transit", Cause::Peer),
+        Stage::Confirmation => (Class::Confirmation, "confirmation", Cause::Client),
+    };
+    with(|recorder| {
+        let now = Instant::now();
+        if !recorder.state().admit(class, now) {
+            return;
+        }
+        let root = is_exporting().then(|| OperationTrace::of_message(delivery.message.0).context());
+        let ended = Ended {
+            server_error: delivery.error,
+            message: Some(delivery.message),
+            parent: delivery.parent.or(root),
+            ..Ended::new(&names::DELIVER, detail, delivery.since)
+        };
+        let wait = Wait::new(cause, delivery.place, delivery.since, now);
+        recorder.record(class, &ended, &[wait], now, span);
+    });
+}
+
+impl Recorder {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn record(&self, class: Class, ended: &Ended, waits: &[Wait], now: Instant, span: &mut Span) {
+        let timeline = waits::timeline(waits, ended.since, now);
+        trace(class, ended, &timeline, now, span);
         let request = SlowRequest {
             name: ended.name.name,
             detail: ended.detail.to_owned(),
             age: Duration::ZERO,
-            duration,
+            duration: now.saturating_duration_since(ended.since),
             error: ended.server_error,
             trace_id: span
                 .context()
@@ -203,26 +281,34 @@ pub fn observe(ended: &Ended, span: &mut Span) {
             message_id: ended.message.map(|(_, id)| id.to_string()),
             waits: totals(timeline),
         };
-        log(&request);
-        let recent = &mut state().recent;
-        recent.push_front((now, request));
-        recent.truncate(RECENT_MAX);
-    });
+        with_trace(span.context(), || log(class, &request));
+        if class != Class::Confirmation {
+            let recent = &mut self.state().recent;
+            recent.push_front((now, request));
+            recent.truncate(RECENT_MAX);
+        }
+    }
 }
 
 #[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
-fn trace(ended: &Ended, timeline: &[Wait], now: Instant, span: &mut Span) {
+fn trace(class: Class, ended: &Ended, timeline: &[Wait], now: Instant, span: &mut Span) {
     let wall = SystemTime::now();
     let wall_time = |moment: Instant| wall - now.saturating_duration_since(moment);
     if !span.is_recording() {
         let start = wall_time(ended.since);
-        *span = match ended.parent {
-            Some(parent) => Span::child_since(ended.name, Kind::Server, Some(parent), start),
-            None => Span::root_since(ended.name, Kind::Server, start),
+        let kind = match class {
+            Class::Request => Kind::Server,
+            Class::Delivery | Class::Confirmation => Kind::Internal,
         };
-        if let Some(error) = ended.server_error {
-            span.fail(error);
-        }
+        let root = || Span::root_since(ended.name, kind, start);
+        *span = match (ended.parent, ended.message) {
+            (Some(parent), _) => Span::child_since(ended.name, kind, Some(parent), start),
+            (None, Some((key, _))) => OperationTrace::of_message(key).as_root(root),
+            (None, None) => root(),
+        };
+    }
+    if let Some(error) = ended.server_error {
+        span.fail(error);
     }
     span.set(attribute(&names::SLOW_OPERATION, ended.detail));
     if let Some((_, id)) = ended.message {
@@ -262,7 +348,7 @@ fn totals(timeline: Vec<Wait>) -> Vec<SlowWait> {
     totals
 }
 
-fn log(request: &SlowRequest) {
+fn log(class: Class, request: &SlowRequest) {
     let longest = request.waits.first();
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     tracing::info!(
@@ -276,9 +362,11 @@ fn log(request: &SlowRequest) {
         message_id = request.message_id,
         trace_id = request.trace_id,
         "{}",
-        match request.error {
-            Some(_) => "a request has failed",
-            None => "a request was slow",
+        match (class, request.error) {
+            (Class::Request, Some(_)) => "a request has failed",
+            (Class::Request, None) => "a request was slow",
+            (_, Some(_)) => "a delivery has failed",
+            (_, None) => "a delivery was slow",
         }
     );
 }
@@ -300,12 +388,16 @@ mod tests {
     }
 
     #[test]
-    fn rate_limit_admits_the_first_requests_of_each_second() {
+    fn rate_limit_admits_the_first_of_each_class_in_each_second() {
         let start = Instant::now();
         let mut state = State::default();
-        let each_millisecond = (0..60_000).map(|millis| start + Duration::from_millis(millis));
-        let admitted = each_millisecond.filter(|now| state.admit(*now)).count();
-        assert_eq!(admitted, 60 * PER_SECOND_MAX as usize);
-        assert_eq!((state.counts.recorded, state.counts.dropped), (600, 59_400));
+        let mut admitted = [0; 3];
+        for now in (0..60_000).map(|millis| start + Duration::from_millis(millis)) {
+            for class in [Class::Confirmation, Class::Delivery, Class::Request] {
+                admitted[class as usize] += u32::from(state.admit(class, now));
+            }
+        }
+        assert_eq!(admitted, [600, 300, 120]);
+        assert_eq!((state.counts.recorded, state.counts.dropped), (1_020, 178_980));
     }
 }

@@ -34,6 +34,10 @@ pub(crate) fn sample(ratio: f64) {
     let _ = THRESHOLD.set(threshold);
 }
 
+pub(crate) fn is_exporting() -> bool {
+    THRESHOLD.get().is_some()
+}
+
 fn tracer() -> &'static BoxedTracer {
     TRACER.get_or_init(|| {
         global::tracer_with_scope(

@@ -25,6 +25,10 @@ const UNCOLLECTED_MAX: Duration = Duration::from_secs(5);
 /// What a request has waited for. Where two waits overlap, the later variant is the more specific one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
+    /// The recipient's confirmation of a delivery.
+    Client,
+    /// The lookup of the recipients' sessions.
+    Presence,
     /// Another node, or the network to it.
     Peer,
     /// Its turn at the conversation's home.
@@ -39,7 +43,9 @@ pub enum Cause {
 }
 
 impl Cause {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 8] = [
+        Self::Client,
+        Self::Presence,
         Self::Peer,
         Self::Queue,
         Self::SendHook,
@@ -51,6 +57,8 @@ impl Cause {
     /// Returns the name in telemetry, in the status and between nodes.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Client => "client",
+            Self::Presence => "presence",
             Self::Peer => "peer",
             Self::Queue => "queue",
             Self::SendHook => "send_hook",

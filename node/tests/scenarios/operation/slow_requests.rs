@@ -1,22 +1,30 @@
 //! A slow request is recorded with default settings, and its longest wait names the cause.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
 use crate::support::collector::Collector;
+use crate::support::messenger::request;
+use crate::support::raw::Raw;
+use crate::support::receiver::Receiver;
 use crate::support::sqlite::WriteLock;
 use crate::support::{TestCluster, eventually, http};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tim_wire::Encoding;
 
 const STALL: Duration = Duration::from_secs(2);
 const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
 type Line = BTreeMap<String, String>;
 
-/// Returns the fields of a node's log lines about slow requests.
 fn slow_lines(cluster: &TestCluster, node: usize) -> Vec<Line> {
+    lines(cluster, node, "a request was slow")
+}
+
+/// Returns the fields of a node's log lines that contain a text.
+fn lines(cluster: &TestCluster, node: usize, text: &str) -> Vec<Line> {
     let fields = |line: &str| {
         let pairs = line.split(' ').filter_map(|word| word.split_once('='));
         pairs
@@ -25,14 +33,14 @@ fn slow_lines(cluster: &TestCluster, node: usize) -> Vec<Line> {
     };
     let log = cluster.log(node);
     log.lines()
-        .filter(|line| line.contains("a request was slow"))
+        .filter(|line| line.contains(text))
         .map(fields)
         .collect()
 }
 
-async fn line_of_message(cluster: &TestCluster, node: usize, id: i64) -> Line {
+async fn line_of_message(cluster: &TestCluster, node: usize, text: &str, id: i64) -> Line {
     let find = || {
-        let mut lines = slow_lines(cluster, node).into_iter();
+        let mut lines = lines(cluster, node, text).into_iter();
         lines.find(|line| line.get("message_id") == Some(&id.to_string()))
     };
     eventually("the log line", async || find().is_some()).await;
@@ -69,6 +77,172 @@ async fn slow_message_names_the_frozen_node_that_is_its_home() {
     assert!(named[0]["waited_ms"].parse::<u64>().unwrap() >= 900, "{named:?}");
 }
 
+/// The first node is the database's home. Which stage waits depends on the node that has the recipient's
+/// presence.
+#[tim_macros::scenario]
+async fn every_stage_on_the_way_to_a_frozen_or_dead_node_names_that_node() {
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
+    cluster.run_all().await;
+    let mut alice = cluster.person(0, "alice").await;
+    let mut recipient_by_stage = BTreeMap::new();
+    for number in 0.. {
+        assert!(number < 80, "only {:?}", recipient_by_stage.keys());
+        let name = format!("user{number}");
+        let mut recipient = cluster.person(1, &name).await;
+        let id = recipient.id.clone();
+        alice.befriend(&mut recipient).await;
+        recipient.offline().await;
+        cluster.pause(1);
+        let resume = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            cluster.resume(1);
+        };
+        let (sent, ()) = tokio::join!(alice.send_text(&id, &name), resume);
+        recipient.skip_to_text(&name).await;
+
+        let text = format!("message_id=\"{}\"", sent.id.unwrap());
+        let found = [0, 1].map(|node| lines(&cluster, node, &text)).concat();
+        let [line] = &found[..] else { panic!("{found:?}") };
+        assert_eq!(line["waited_at"], "chat-1", "{line:?}");
+        let stage = format!("{} {}", line["operation"], line["waited_for"]);
+        recipient_by_stage.insert(stage, (id, recipient));
+        if recipient_by_stage.len() == 2 {
+            break;
+        }
+    }
+    let stages = Vec::from_iter(recipient_by_stage.keys());
+    assert_eq!(stages, ["lookup presence", "transit peer"]);
+
+    cluster.kill(1);
+    let (id, _) = &recipient_by_stage["transit peer"];
+    eventually("a failed delivery", async || {
+        alice.send_text(id, "too late").await;
+        !lines(&cluster, 0, "a delivery has failed").is_empty()
+    })
+    .await;
+    let failed = &cluster.status(0).await["slowRequests"][0];
+    assert_eq!(failed["error"], "unreachable", "{failed}");
+    assert_eq!(failed["detail"], "transit");
+}
+
+#[tim_macros::scenario]
+async fn late_and_missing_confirmations_are_logged_but_not_listed() {
+    let cluster = TestCluster::start(1, &["d0"]).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut sender = cluster.login(0, "alice").await;
+    let mut recipient = cluster.login(0, "bob").await;
+    recipient.offline().await;
+    sender.send_text(&bob, "prompt").await;
+    recipient.message().await;
+
+    sender.send_text(&bob, "late").await;
+    let (late, sync_id) = recipient.unconfirmed_message().await;
+    tokio::time::sleep(STALL).await;
+    recipient.confirm(sync_id.unwrap()).await;
+    let line = line_of_message(&cluster, 0, "a delivery was slow", late.id.unwrap()).await;
+    assert_eq!(line["waited_for"], "client");
+
+    sender.send_text(&bob, "lost").await;
+    let (lost, _) = recipient.unconfirmed_message().await;
+    // The redelivery.
+    assert_eq!(recipient.message().await.id, lost.id);
+    let line = line_of_message(&cluster, 0, "a delivery has failed", lost.id.unwrap()).await;
+    assert_eq!(line["error.type"], "unconfirmed");
+    assert_eq!(lines(&cluster, 0, "a delivery ").len(), 2);
+    let listed = cluster.status(0).await["slowRequests"].to_string();
+    assert!(!listed.contains("tim.deliver"), "{listed}");
+}
+
+#[tim_macros::scenario]
+async fn slow_hook_is_named_for_the_messages_of_clients_and_backends() {
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let (hook, section) = Receiver::send_hook(cluster.directory.path()).await;
+    let it = Administered::start_on(cluster, &section).await;
+    let (alice, bob) = it.cluster.friends("alice", "bob").await;
+    let mut sender = it.cluster.login(0, "alice").await;
+    hook.takes(STALL);
+    sender.send_text(&bob, "by a client").await;
+    let path = format!("/accounts/{alice}/messages");
+    let (code, body) = it
+        .api(
+            "POST",
+            &path,
+            json!({"id": 1, "peer": bob, "text": "by a backend"}),
+        )
+        .await;
+    assert_eq!(code, 201, "{body}");
+    let found = slow_lines(&it.cluster, 0);
+    let causes = Vec::from_iter(found.iter().map(|line| line["waited_for"].as_str()));
+    assert_eq!(causes, ["send_hook"; 2], "{found:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn send_and_delivery_share_the_trace_that_the_exemplar_names() {
+    let (collector, endpoint) = Collector::start().await;
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
+    let (hook, section) = Receiver::send_hook(cluster.directory.path()).await;
+    cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 0.0\n");
+    cluster.extra = section;
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut sender = cluster.login(0, "alice").await;
+    let mut recipient = cluster.login(1, "bob").await;
+    recipient.offline().await;
+    hook.takes(STALL);
+    let id = sender.send_text(&bob, "slow").await.id.unwrap().to_string();
+    recipient.unconfirmed_message().await;
+    tokio::time::sleep(STALL).await;
+    drop(recipient);
+
+    let root = collector.span("tim.frame message", |span| span.has("messaging.message.id", &id));
+    let root = root.await;
+    let delivery = collector.span("tim.deliver", |span| span.has("error.type", "unconfirmed"));
+    let delivery = delivery.await;
+    assert!(delivery.has("messaging.message.id", &id), "{delivery:?}");
+    assert_eq!((&delivery.trace, &delivery.parent), (&root.trace, &root.id));
+    assert_eq!(delivery.node, "chat-1");
+
+    let port = cluster.nodes[0].admin_port;
+    let accept = [("Accept", "application/openmetrics-text;version=1.0.0")];
+    let scrape = http::request_with(port, ("GET", "/metrics"), &accept, &[]).await;
+    let scrape = String::from_utf8(scrape.unwrap().1).unwrap();
+    let line = scrape.lines().find(|line| line.contains(&root.trace_id()));
+    assert!(
+        line.unwrap()
+            .starts_with("tim_message_ack_duration_seconds_bucket")
+    );
+    assert!(!cluster.metrics(0).await.contains("trace_id"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn every_kind_of_request_is_traced_when_it_is_slow() {
+    let (collector, endpoint) = Collector::start().await;
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.telemetry =
+        format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 0.0\nslow_request_millis = 1\n");
+    let it = Administered::start_on(cluster, "").await;
+    it.cluster.register(0, "alice").await;
+    let mut number = 0;
+    eventually("a span of each kind", async || {
+        number += 1;
+        let mut alice = Raw::messenger(it.cluster.port(0), "alice", None, Encoding::Json).await;
+        alice.call(request("conversations")).await;
+        alice.close().await;
+        it.register(&format!("user{number}")).await;
+        // This stays within the rate limit.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let mut slow = collector.spans();
+        slow.retain(|span| span.attributes.contains_key("tim.slow.operation"));
+        let kinds = ["tim.frame login", "tim.frame request", "tim.admin call"];
+        kinds
+            .iter()
+            .all(|kind| slow.iter().any(|span| span.name == *kind))
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
 async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
@@ -89,7 +263,7 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
         let slow = format!("slow from {name}");
         let (sent, ()) = tokio::join!(sender.send_text(to, &slow), release);
         let id = sent.id.unwrap();
-        let line = line_of_message(&cluster, node, id).await;
+        let line = line_of_message(&cluster, node, "a request was slow", id).await;
 
         let root = || {
             let mut spans = collector.spans().into_iter();
@@ -97,8 +271,7 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
         };
         eventually("the trace", async || root().is_some()).await;
         let root = root().unwrap();
-        let trace_id: String = root.trace.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(line["trace_id"], trace_id.as_str());
+        assert_eq!(line["trace_id"], root.trace_id());
         let mut waits = collector.spans();
         waits.retain(|span| span.parent == root.id);
         let is_in_database = |name: &str| ["tim.wait database", "tim.wait pool"].contains(&name);

@@ -98,20 +98,6 @@ async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     }
 }
 
-/// Waits for a span of this name that fits.
-async fn exported(collector: &Collector, name: &str, fits: impl Fn(&Span) -> bool) -> Span {
-    let mut wait = Wait::start();
-    loop {
-        let mut spans = collector.spans();
-        spans.retain(|span| span.name == name);
-        if let Some(span) = spans.iter().find(|span| fits(span)) {
-            return span.clone();
-        }
-        assert!(wait.continues(), "no fitting {name} among {spans:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 /// Only a process exports telemetry.
 #[tokio::test]
 async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
@@ -128,7 +114,7 @@ async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
     let (_, bob) = cluster.friends("alice", "bob").await;
     let (carol, _) = cluster.friends("carol", "dave").await;
     let mut alice = cluster.login(0, "alice").await;
-    let login = exported(&collector, "tim.frame login", |_| true).await;
+    let login = collector.span("tim.frame login", |_| true).await;
     assert_eq!(login.attributes["tim.login.outcome"], "accepted");
 
     let mut wait = Wait::start();
@@ -141,11 +127,15 @@ async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
             alice.message().await;
         }
     }
-    let first = exported(&collector, "tim.home commit", |span| span.links.len() > 1).await;
-    let statement = exported(&collector, "INSERT tim_message", |span| span.parent == first.id).await;
+    let first = collector
+        .span("tim.home commit", |span| span.links.len() > 1)
+        .await;
+    let statement = collector
+        .span("INSERT tim_message", |span| span.parent == first.id)
+        .await;
     assert_eq!(statement.attributes["db.system.name"], "sqlite");
     for link in &first.links {
-        let other = exported(&collector, "tim.home commit", |span| span.id == *link).await;
+        let other = collector.span("tim.home commit", |span| span.id == *link).await;
         assert_ne!(other.trace, first.trace);
         assert_eq!(other.links, std::slice::from_ref(&first.id));
         assert!(other.attributes.contains_key("tim.partition.epoch"));
@@ -156,14 +146,16 @@ async fn every_trace_shows_its_commit_and_the_stage_that_failed() {
     let failed = |span: &Span| span.attributes.contains_key("error.type");
     assert!(!failed(&first) && !failed(&statement));
     alice.say(&carol, "not a friend").await;
-    exported(&collector, "tim.home append", failed).await;
+    collector.span("tim.home append", failed).await;
     support::sqlite::query(
         &cluster.directory.path().join("data/d0.db"),
         "CREATE TRIGGER broken BEFORE INSERT ON tim_message BEGIN SELECT RAISE(ABORT, 'broken'); END",
     );
     alice.say(&bob, "not stored").await;
-    let statement = exported(&collector, "INSERT tim_message", failed).await;
-    let commit = exported(&collector, "tim.home commit", |span| span.id == statement.parent).await;
+    let statement = collector.span("INSERT tim_message", failed).await;
+    let commit = collector
+        .span("tim.home commit", |span| span.id == statement.parent)
+        .await;
     assert_eq!(
         commit.attributes["error.type"],
         statement.attributes["error.type"]
@@ -201,7 +193,7 @@ async fn failed_step_of_a_repartition_has_an_error_type() {
         None
     );
     let failed = |span: &Span| span.attributes.contains_key("error.type");
-    let span = exported(&collector, "tim.repartition prepare", failed).await;
+    let span = collector.span("tim.repartition prepare", failed).await;
     assert_eq!(span.trace, OperationTrace::of("broken").context().trace_id());
 }
 
@@ -222,9 +214,9 @@ async fn all_steps_and_waits_of_a_repartition_are_in_the_trace_of_its_operation(
     until_phase(&mut control, "traced", RepartitionPhase::Succeeded).await;
 
     for step in ["prepare", "mark", "copy", "verify", "cutover", "clean"] {
-        exported(&collector, &format!("tim.repartition {step}"), |_| true).await;
+        collector.span(&format!("tim.repartition {step}"), |_| true).await;
     }
-    let wait = exported(&collector, "tim.repartition wait", |_| true).await;
+    let wait = collector.span("tim.repartition wait", |_| true).await;
     assert_eq!(wait.attributes["tim.repartition.wait"], "approval");
     let root = OperationTrace::of("traced").context();
     for span in collector.spans() {

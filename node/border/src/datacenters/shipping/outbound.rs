@@ -104,7 +104,8 @@ impl Link for Outbound {
         let peer = attribute(&names::BORDER_PEER, self.gateway.peer.name.clone());
         let mut spans = Vec::new();
         let mut trace_of = |submission: &Submission| {
-            let parent = self.gateway.border.runtime.engine.sampled.get(&submission.key)?;
+            let sampled = &self.gateway.border.runtime.engine.sampled;
+            let parent = sampled.get(&submission.key)?.recorded()?;
             let mut span = Span::child(&names::BORDER_SHIP, Kind::Client, Some(parent));
             span.set(peer.clone());
             let context = span.context();

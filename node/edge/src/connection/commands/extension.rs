@@ -172,7 +172,7 @@ impl Call {
         slow::observe(&ended, &mut self.span);
         edge.runtime
             .metrics
-            .request_answered(self.policy.name, self.since, error_type);
+            .request_answered(self.policy.name, self.since, error_type, self.span.context());
         frame.unwrap_or_else(|refusal| refusal.response(self.id, encoding))
     }
 }

@@ -96,8 +96,9 @@ fn record(connection: &Connection, outcome: &'static str, mut attempt: Attempt) 
     slow::observe(&ended, &mut attempt.span);
     attempt.span.set(attribute(&names::LOGIN_OUTCOME, outcome));
     connection.edge.runtime.metrics.login_duration.record(
-        attempt.begun.elapsed().as_secs_f64(),
+        attempt.begun.elapsed(),
         &[attribute(&names::LOGIN_OUTCOME, outcome)],
+        attempt.span.context(),
     );
 }
 

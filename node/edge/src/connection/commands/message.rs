@@ -9,13 +9,14 @@ use crate::session::moderation::Moderated;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tim_core::conversation::Operation;
+use tim_core::id::MessageKey;
 use tim_core::placement;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Receiver;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, Unmoderated, tim};
 use tim_store::Priority;
 use tim_telemetry::slow::{self, Ended};
-use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
+use tim_telemetry::{Kind, OperationTrace, Span, Trace, TraceContext, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
 use tim_wire::{Command, TimMessage};
@@ -139,11 +140,11 @@ pub(super) fn no_room(edge: &Edge) -> Refusal {
 }
 
 /// Returns the root span of a message's trace, if it is sampled.
-fn span(frame: Command, operation: Operation) -> Span {
+fn span(frame: Command, operation: Operation, key: MessageKey) -> Span {
     if matches!(frame, Command::Business | Command::Nodes) {
         return Span::none();
     }
-    let mut span = Span::root(&names::FRAME_MESSAGE, Kind::Server);
+    let mut span = OperationTrace::of_message(key.0).sampled_root(&names::FRAME_MESSAGE, Kind::Server);
     if span.is_recording() {
         let destination = if matches!(operation, Operation::Room(_)) {
             "room"
@@ -190,7 +191,9 @@ fn moderate(connection: &mut Connection, frame: Command, began: Instant, unmoder
         let draft = edge
             .watch(
                 "moderation",
-                edge.service.send_path.call_send_hook(unmoderated, trace),
+                edge.service
+                    .send_path
+                    .call_send_hook(unmoderated, trace.map(Trace::Recorded)),
             )
             .await;
         Moderated { key, trace, draft }
@@ -234,7 +237,7 @@ fn admit(connection: &mut Connection, frame: Command, began: Instant, draft: &Dr
     let tim_type = frame.tim_type();
     let client_id = submission.client_id;
     let operation = submission.operation;
-    let mut span = span(frame, operation);
+    let mut span = span(frame, operation, submission.key);
     if let Err(error) = draft.check_size() {
         span.fail(error.name());
         refuse(connection, tim_type, client_id, error.into());
@@ -258,6 +261,7 @@ fn admit(connection: &mut Connection, frame: Command, began: Instant, draft: &Dr
         submitted: now,
         span,
         server_error: None,
+        is_observed: false,
     };
     if let Some(mut pending) = live.pending.push(pending) {
         let refusal = no_room(&connection.edge);

@@ -46,10 +46,11 @@ pub(crate) fn outcome(
                     .as_ref()
                     .map_or(Operation::Message, |pending| pending.operation),
             );
-            if let Some(pending) = pending {
+            if let Some(mut pending) = pending {
+                pending.observe();
                 edge.runtime
                     .metrics
-                    .acknowledged(pending.since, batch.now.instant);
+                    .acknowledged(pending.since, batch.now.instant, pending.span.context());
                 edge.service.tenants.limits.committed(pending.submitted);
                 match refusal {
                     Some(refusal) => answer(connection, pending, Error::Rule(refusal)),

@@ -398,7 +398,7 @@ impl Feed {
         let body = body.to_string().into_bytes();
         let dependency = crate::webhooks::reachability::bot_endpoint(&self.webhook.url);
         self.poster
-            .post(&self.runtime, &dependency, endpoint, Vec::new(), body)
+            .post(&self.runtime, &dependency, endpoint, (Vec::new(), None), body)
             .await
     }
 }

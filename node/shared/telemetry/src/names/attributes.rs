@@ -78,7 +78,7 @@ attributes! {
     }
 
     SLOW_OPERATION = "tim.slow.operation" {
-        description: "set on the root span of a slow or failed request: its kind or operation, such as `message`, `login` or `history`",
+        description: "set on the span of a slow or failed request: its kind or operation, such as `message`, `login` or `history`. Of a delivery, the stage: `lookup`, `transit` or `confirmation`",
     }
 
     SLOW_OUTCOME = "tim.slow.outcome" {
@@ -135,7 +135,7 @@ attributes! {
     }
 
     DELIVER_OUTCOME = "tim.deliver.outcome" {
-        description: "`confirmed`, `timed_out`, `gone`, `relayed`",
+        description: "`confirmed`, `timed_out` or `gone`",
     }
 
     MEMBER_STATE = "tim.member.state" {

@@ -47,24 +47,24 @@ spans! {
     FRAME_REQUEST = "tim.frame request" {
         kind: "SERVER",
         description: "a command 98 request, from its frame to the response; root span",
-        attributes: [REQUEST_OP, ERROR_TYPE],
+        attributes: [REQUEST_OP, SLOW_OPERATION, ERROR_TYPE],
     }
 
     FRAME_LOGIN = "tim.frame login" {
         kind: "SERVER",
         description: "a login, from its frame to the response; root span",
-        attributes: [LOGIN_OUTCOME, ERROR_TYPE],
+        attributes: [LOGIN_OUTCOME, SLOW_OPERATION, ERROR_TYPE],
     }
 
     WAIT = "tim.wait CAUSE" {
         kind: "INTERNAL",
-        description: "a wait of a slow or failed request; child of its root span. CAUSE is `database`, `pool`, `queue`, `cutover`, `send_hook` or `peer`",
+        description: "a wait of a slow or failed request or delivery; child of its span. CAUSE is `database`, `pool`, `queue`, `cutover`, `send_hook`, `peer`, `presence` or `client`",
         attributes: [WAIT_PLACE],
     }
 
     HOME_APPEND = "tim.home append" {
         kind: "INTERNAL",
-        description: "round trip from the sender's node to the conversation's home (owner node); child of the frame span",
+        description: "round trip from the sender's node to the conversation's home (owner node); child of the frame span or of an admin call",
         attributes: [HOME_REMOTE, ERROR_TYPE],
     }
 
@@ -106,8 +106,8 @@ spans! {
 
     DELIVER = "tim.deliver" {
         kind: "INTERNAL",
-        description: "delivery on the recipient's node, from arrival to confirmation or timeout; context is propagated in the peer call",
-        attributes: [DELIVER_OUTCOME],
+        description: "delivery on the recipient's node, from arrival to confirmation or timeout; context is propagated in the peer call. A slow or failed lookup or transit has such a span too",
+        attributes: [DELIVER_OUTCOME, MESSAGING_MESSAGE_ID, SLOW_OPERATION, ERROR_TYPE],
     }
 
     REPARTITION = "tim.repartition STEP" {
@@ -186,7 +186,7 @@ spans! {
 
     OPERATOR_PLAN = "tim.operator.plan" {
         kind: "INTERNAL",
-        description: "a balanced plan, or the steps towards a layout, emitted when it has ended; root span",
+        description: "a balanced plan, or the steps towards a layout, emitted when it has ended; root span, linked to the traces of its steps",
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME],
     }
 
@@ -254,7 +254,7 @@ spans! {
     ADMIN_CALL = "tim.admin call" {
         kind: "SERVER",
         description: "an admin request on any interface, until completion; root span",
-        attributes: [ADMIN_INTERFACE, ADMIN_OPERATION, ADMIN_OUTCOME, ERROR_TYPE],
+        attributes: [ADMIN_INTERFACE, ADMIN_OPERATION, ADMIN_OUTCOME, SLOW_OPERATION, ERROR_TYPE],
     }
 
     BORDER_SHIP = "tim.border ship" {
@@ -317,7 +317,13 @@ spans! {
 
     SEND_HOOK_CALL = "tim.send_hook call" {
         kind: "CLIENT",
-        description: "one request to the send hook; root span, linked to the frame span of each message in the batch",
+        description: "one request to the send hook; child of the first traced message or admin call in the batch, and linked to the others",
+        attributes: [MESSAGING_BATCH_MESSAGE_COUNT, ERROR_TYPE],
+    }
+
+    WEBHOOK_POST = "tim.webhook post" {
+        kind: "CLIENT",
+        description: "one batch of events to the cluster's or a tenant's webhook; child of the first traced message or admin call in the batch, and linked to the others",
         attributes: [MESSAGING_BATCH_MESSAGE_COUNT, ERROR_TYPE],
     }
 }

@@ -30,7 +30,7 @@ metrics! {
 
     SLOW_REQUESTS: Counter = "tim.slow.requests" {
         unit: "{request}",
-        description: "messages, requests, logins and admin calls that took at least `telemetry.slow_request_millis` or failed with a server error",
+        description: "messages, deliveries, requests, logins and admin calls that took at least `telemetry.slow_request_millis` or failed with a server error",
         attributes: [SLOW_OUTCOME],
     }
 
