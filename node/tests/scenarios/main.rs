@@ -156,6 +156,7 @@ mod operation {
     mod scale_out;
     mod shards;
     mod shared_disks;
+    mod slow_causes;
     mod slow_requests;
     mod standbys;
     mod status;

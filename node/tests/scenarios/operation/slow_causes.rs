@@ -1,0 +1,280 @@
+//! With default sampling and one cause at a time, a request's longest wait names the cause, and its waits
+//! cover 90 % of its time. While every message is slow, the spans stay within the rate limit.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::collector::{Collector, Span};
+use crate::support::database::{Kind, Server};
+use crate::support::messenger::request;
+use crate::support::raw::{Raw, auth};
+use crate::support::receiver::Receiver;
+use crate::support::repartition::{await_control_group, split_request, start};
+use crate::support::{TestCluster, eventually, operator};
+use sqlx::{Connection as _, PgConnection};
+use std::time::{Duration, UNIX_EPOCH};
+use tim_wire::Encoding;
+use tokio::time::{Instant, sleep};
+
+const STALL: Duration = Duration::from_millis(1_500);
+/// A busy machine can delay a node at a point where no wait is noted.
+const ATTEMPTS: usize = 3;
+
+/// Alice is logged in at the first node, and has written to Bob.
+struct Chat {
+    cluster: TestCluster,
+    collector: Collector,
+    alice: Raw,
+    alice_id: String,
+    bob_id: String,
+}
+
+impl Chat {
+    async fn start(mut cluster: TestCluster) -> Self {
+        let (collector, endpoint) = Collector::start().await;
+        cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\n");
+        let directory = cluster.directory.path().display();
+        let script = format!("export OTEL_BSP_SCHEDULE_DELAY=20 TIM_TEST_FAIL_POINTS={directory}");
+        let count = cluster.nodes.len();
+        (0..count).for_each(|node| cluster.spawn_after(node, &script));
+        for node in 0..count {
+            cluster.ready(node).await;
+        }
+        cluster.see_each_other(count).await;
+        let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
+        let mut alice = cluster.login(0, "alice").await;
+        alice.send_text(&bob_id, "first").await;
+        Self {
+            cluster,
+            collector,
+            alice,
+            alice_id,
+            bob_id,
+        }
+    }
+
+    /// Sends a message, and ends its stall with `release`.
+    async fn stalled(&mut self, release: impl Future<Output = ()>) -> Trace {
+        let release = async {
+            sleep(STALL).await;
+            release.await;
+        };
+        let (sent, ()) = tokio::join!(self.alice.send_text(&self.bob_id, "slow"), release);
+        Trace::of(&self.collector, sent.id.unwrap()).await
+    }
+}
+
+#[derive(Debug)]
+struct Trace {
+    root: Span,
+    waits: Vec<Span>,
+}
+
+impl Trace {
+    async fn of(collector: &Collector, id: i64) -> Self {
+        let is_its = |span: &Span| span.has("messaging.message.id", &id.to_string());
+        Self::below(collector, collector.span("tim.frame message", is_its).await)
+    }
+
+    fn below(collector: &Collector, root: Span) -> Self {
+        // Children end first, and so have arrived.
+        let mut waits = collector.spans();
+        waits.retain(|span| span.parent == root.id && span.name.starts_with("tim.wait "));
+        Self { root, waits }
+    }
+
+    fn is_explained_by(&self, cause: &str, place: Option<&str>) -> bool {
+        let length = |span: &Span| span.end_ns - span.begin_ns;
+        let longest = self.waits.iter().max_by_key(|span| length(span));
+        let names_cause = longest.is_some_and(|span| {
+            span.name == format!("tim.wait {cause}") && place.is_none_or(|at| span.has("tim.wait.place", at))
+        });
+        names_cause && 10 * self.waits.iter().map(length).sum::<u64>() >= 9 * length(&self.root)
+    }
+}
+
+async fn check(cause: &str, place: Option<&str>, mut incident: impl AsyncFnMut() -> Trace) {
+    let mut unexplained = Vec::new();
+    for _ in 0..ATTEMPTS {
+        let trace = Box::pin(incident()).await;
+        if trace.is_explained_by(cause, place) {
+            return;
+        }
+        unexplained.push(trace);
+    }
+    panic!("{unexplained:#?}");
+}
+
+/// Also returns an administrator's connection.
+async fn on_postgres(server: &Server, storage: &'static str) -> (Chat, PgConnection) {
+    let mut cluster = TestCluster::prepare(1, &["d0"]).steady();
+    cluster.storage = storage;
+    cluster.use_server(server);
+    let dsn = std::fs::read_to_string(cluster.directory.path().join("dsn/d0")).unwrap();
+    let chat = Box::pin(Chat::start(cluster)).await;
+    (chat, PgConnection::connect(&dsn).await.unwrap())
+}
+
+async fn run(connection: &mut PgConnection, statements: &'static str) {
+    sqlx::raw_sql(statements).execute(connection).await.unwrap();
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn locked_table() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let (mut chat, mut administrator) = Box::pin(on_postgres(&server, "")).await;
+    check("database", Some("d0"), async || {
+        run(&mut administrator, "BEGIN; LOCK TABLE tim_message").await;
+        chat.stalled(run(&mut administrator, "ROLLBACK")).await
+    })
+    .await;
+}
+
+/// One of two connections is reserved for commits. A login holds the other while its table is locked.
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn exhausted_pool() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let (chat, mut administrator) = Box::pin(on_postgres(&server, "connections_max = 2\n")).await;
+    let port = chat.cluster.port(0);
+    chat.cluster.register(0, "carol").await;
+    let mut bob = Raw::online(port, "bob", None, Encoding::Json).await;
+    check("pool", Some("d0"), async || {
+        run(&mut administrator, "BEGIN; LOCK TABLE tim_account").await;
+        let login = tokio::spawn(async move { Raw::attempt(port, &auth("carol", "secret")).await });
+        eventually("a blocked connection", async || {
+            let blocked = sqlx::query_scalar::<_, i64>("SELECT count(*) FROM pg_locks WHERE NOT granted");
+            blocked.fetch_one(&mut administrator).await.unwrap() > 0
+        })
+        .await;
+        let since_ns = UNIX_EPOCH.elapsed().unwrap().as_nanos();
+        let release = async {
+            sleep(STALL).await;
+            run(&mut administrator, "ROLLBACK").await;
+        };
+        tokio::join!(bob.call(request("conversations")), release);
+        drop(login.await.unwrap());
+        let is_its = |span: &Span| u128::from(span.end_ns) >= since_ns;
+        let root = chat.collector.span("tim.frame request", is_its).await;
+        Trace::below(&chat.collector, root)
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn frozen_node() {
+    let mut chat = Box::pin(Chat::start(TestCluster::prepare(2, &["d0"]).steady())).await;
+    let mut bob = chat.cluster.login(1, "bob").await;
+    check("peer", None, async || {
+        // One of the two nodes is the home, and the other one waits for it.
+        let mut longest = (Duration::ZERO, 0, 0);
+        for (frozen, sender, to) in [(1, &mut chat.alice, &chat.bob_id), (0, &mut bob, &chat.alice_id)] {
+            chat.cluster.pause(frozen);
+            let since = Instant::now();
+            let send = async {
+                let sent = sender.send_text(to, &format!("{since:?}")).await;
+                (since.elapsed(), sent.id.unwrap(), frozen)
+            };
+            let resume = async {
+                sleep(STALL).await;
+                chat.cluster.resume(frozen);
+            };
+            longest = longest.max(tokio::join!(send, resume).0);
+        }
+        let (_, id, frozen) = longest;
+        let mut trace = Trace::of(&chat.collector, id).await;
+        let is_other_peer = |span: &Span| {
+            span.name == "tim.wait peer" && !span.has("tim.wait.place", &format!("chat-{frozen}"))
+        };
+        trace.waits.retain(|span| !is_other_peer(span));
+        trace
+    })
+    .await;
+}
+
+async fn with_hook() -> (Chat, Receiver) {
+    let mut cluster = TestCluster::prepare(1, &["d0"]).steady();
+    let (hook, section) = Receiver::send_hook(cluster.directory.path()).await;
+    cluster.extra = section;
+    (Box::pin(Chat::start(cluster)).await, hook)
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn slow_hook() {
+    let (mut chat, hook) = Box::pin(with_hook()).await;
+    hook.takes(STALL);
+    check("send_hook", None, async || chat.stalled(async {}).await).await;
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn cutover() {
+    check("cutover", None, async || {
+        let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
+        cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
+        let paused = cluster.directory.path().join("paused");
+        std::fs::write(cluster.directory.path().join("pause CuttingOver"), "").unwrap();
+        let mut chat = Box::pin(Chat::start(cluster)).await;
+        await_control_group(&chat.cluster).await;
+        let mut control = operator::connect(&chat.cluster, 0).await;
+        assert_eq!(start(&mut control, split_request("split", 1, 60_000)).await, None);
+        eventually("the write pause", async || paused.exists()).await;
+        let log = chat.cluster.log(0);
+        assert!(log.contains("from database d0 to d1 is pausing writes"), "{log}");
+        chat.stalled(async { std::fs::remove_file(&paused).unwrap() })
+            .await
+    })
+    .await;
+}
+
+/// Each round takes at least 600 ms.
+async fn flood(rounds: u64) {
+    const MESSAGES_PER_ROUND: u64 = 50;
+    let (mut chat, hook) = Box::pin(with_hook()).await;
+    hook.takes(Duration::from_millis(600));
+    let since = Instant::now();
+    for _ in 0..rounds {
+        for _ in 0..MESSAGES_PER_ROUND {
+            chat.alice.say(&chat.bob_id, "slow").await;
+        }
+        for _ in 0..MESSAGES_PER_ROUND {
+            chat.alice.message().await;
+        }
+    }
+    let allowed = 10 * (since.elapsed().as_secs() + 1);
+    let metrics = chat.cluster.metrics(0).await;
+    let [recorded, dropped] = ["recorded", "dropped"].map(|outcome| {
+        let series = format!("tim_slow_requests_total{{tim_slow_outcome=\"{outcome}\"}} ");
+        let count = metrics.lines().find_map(|line| line.strip_prefix(&series));
+        count.unwrap().parse::<u64>().unwrap()
+    });
+    let log = chat.cluster.log(0);
+    let lines = |text: &str| log.matches(text).count() as u64;
+    let of_hook = lines("waited_for=\"send_hook\"");
+    assert!((1..=allowed).contains(&of_hook), "{of_hook} of {allowed}");
+    assert!(of_hook <= recorded && of_hook + dropped >= rounds * MESSAGES_PER_ROUND);
+    assert!(dropped > 0);
+
+    let exported = || {
+        let spans = chat.collector.spans().into_iter();
+        spans.filter(|span| span.name == "tim.wait send_hook").count() as u64
+    };
+    eventually("the spans", async || exported() >= of_hook).await;
+    assert!(exported() <= recorded);
+    let listed = chat.cluster.status(0).await["slowRequests"].take();
+    assert_eq!(listed.as_array().unwrap().len() as u64, recorded.min(20));
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn excess_of_slow_messages_is_counted_and_gets_no_spans() {
+    Box::pin(flood(5)).await;
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn full_minute_of_slow_messages() {
+    Box::pin(flood(100)).await;
+}
