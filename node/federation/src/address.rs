@@ -103,12 +103,6 @@ impl RoomName {
         RoomId::new(format!("{}{}", self.founder, base32::encode(&self.suffix))).expect("a valid name")
     }
 
-    /// Returns whether either room continues the other, or both continue a third.
-    #[must_use]
-    pub fn is_related_to(&self, other: &Self) -> bool {
-        self.suffix == other.suffix && self.founder != other.founder
-    }
-
     /// Parses a room ID as a federated room's name. Returns `None` for a local room.
     #[must_use]
     pub fn of(id: &RoomId) -> Option<Self> {

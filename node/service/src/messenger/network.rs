@@ -106,14 +106,17 @@ impl Handler for Request {
                 response.network = Some(status);
             }
             Self::ContinueRoom(earlier) => {
-                response.room = Some(continue_room(service, principal, earlier).await?.to_string());
+                let room = continue_room(service, principal, earlier).await?;
+                let former = service.addresses.former_members(&room).await?;
+                response.removed = Some(former.iter().map(ToString::to_string).collect());
+                response.room = Some(room.to_string());
             }
         }
         Ok(response)
     }
 }
 
-/// Returns the caller's continuation of a room, which it creates unless it exists.
+/// Returns the continuation of a room, which it creates unless it exists.
 #[crate::boxed]
 async fn continue_room(service: &Service, principal: &Principal, earlier: RoomId) -> Result<RoomId, Error> {
     let (room, _) = service

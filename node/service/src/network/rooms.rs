@@ -1,18 +1,20 @@
 //! Who may add an address to a room, and rooms that continue another one.
 //!
 //! Only a room's founder admits members, so a room whose founder is gone cannot change. Any member can found
-//! a *continuation*, whose name has the same suffix.
+//! a *continuation*, whose name has the same suffix. Of the rooms with one suffix, only the latest that an
+//! address was added to counts, so a removal or departure there cannot be undone through an earlier one.
 
 use super::Addresses;
 use crate::error::Error;
+use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::conversation::{Refusal, RoomProfile};
+use tim_core::conversation::{Refusal, Relation, Room, RoomProfile, Standing};
 use tim_core::id::{AccountId, RoomId};
 use tim_federation::{Address, RoomName};
 use tim_store::Listed;
 
 impl Addresses {
-    /// Returns the ID of a member's continuation of a room, and that room's profile.
+    /// Returns the ID and the profile of a room's continuation: the existing one, or else the member's own.
     #[crate::boxed]
     pub(crate) async fn continuation(
         &self,
@@ -25,57 +27,93 @@ impl Addresses {
             return Err(Error::Invalid(detail.to_owned()));
         };
         let databases = &self.runtime.databases;
-        let row = databases.room_member(room, member).await?;
-        if !row.is_some_and(|row| row.standing.is_member()) {
-            return Err(Refusal::NotAMember.into());
+        let latest = self.latest_room(member, name, None).await?;
+        let latest = latest.ok_or(Refusal::NotAMember)?;
+        for each in [room, &latest.id] {
+            let row = databases.room_member(each, member).await?;
+            if !row.is_some_and(|row| row.standing.is_member()) {
+                return Err(Refusal::NotAMember.into());
+            }
         }
-        let earlier = databases.room(room).await?.ok_or(Refusal::NotAMember)?;
-        Ok((RoomName { founder, ..name }.id(), earlier.profile.clone()))
+        let continuation = if latest.id == *room {
+            RoomName { founder, ..name }.id()
+        } else {
+            latest.id.clone()
+        };
+        Ok((continuation, latest.profile.clone()))
+    }
+
+    /// Returns the addresses that have left a room or were removed from it.
+    #[crate::boxed]
+    pub(crate) async fn former_members(&self, room: &RoomId) -> Result<Vec<AccountId>, Report> {
+        let relations = [Relation::None, Relation::Added, Relation::Blocked];
+        let standings = relations
+            .iter()
+            .flat_map(|&room| relations.map(|account| Standing { room, account }));
+        let standings = Vec::from_iter(standings.filter(|standing| !standing.is_member()));
+        let databases = &self.runtime.databases;
+        databases.stored_room_accounts(room, &standings).await
     }
 
     /// Fails unless the invitee is the founder's friend, or a member of a room that this one continues. That
-    /// is the invitee's consent, and its host checks it too.
+    /// is the invitee's consent, and its host checks it too. Only a friend can return to a room.
     pub(crate) async fn require_consent(&self, room: RoomName, invitee: &AccountId) -> Result<(), Error> {
         let founder = room.founder.account();
         if founder == *invitee || self.accounts.are_friends(&founder, invitee).await? {
             return Ok(());
         }
-        match Address::of(invitee) {
+        let row = self.runtime.databases.room_member(&room.id(), invitee).await?;
+        let has_left = row.is_some_and(|row| !row.standing.is_member());
+        match Address::of(invitee).filter(|_| !has_left) {
             Some(invitee) if self.follows_into(room, invitee).await? => Ok(()),
             _ => Err(Refusal::NotFriends.into()),
         }
     }
 
-    /// Returns whether an address and a room's founder are both members of a room that it continues, and the
-    /// address has not blocked the founder.
+    /// Returns whether an address and a room's founder are both members of the address's latest room that it
+    /// continues, and the address has not blocked the founder.
     #[crate::boxed]
     pub async fn follows_into(&self, room: RoomName, member: Address) -> Result<bool, Report> {
         let founder = room.founder.account();
         let member = member.account();
         // First, because it is empty for an unknown founder.
-        let mut shared = self.related_rooms(&founder, room).await?;
-        if shared.is_empty() {
+        let founders_rooms = self.rooms_with_suffix(&founder, room).await?;
+        if founders_rooms.is_empty() {
             return Ok(false);
         }
         // A lying founder can record anyone as a member. Only the member's list shows consent.
-        let listed = self.related_rooms(&member, room).await?;
-        shared.retain(|earlier| listed.contains(earlier));
+        let latest = self.latest_room(&member, room, Some(&room.id())).await?;
+        let Some(earlier) = latest.filter(|latest| founders_rooms.contains(&latest.id)) else {
+            return Ok(false);
+        };
         let databases = &self.runtime.databases;
-        let asked = shared.iter().flat_map(|earlier| {
-            let conversation = tim_core::placement::room_conversation(earlier);
-            [(conversation, founder.clone()), (conversation, member.clone())]
-        });
-        let standings = databases.standings_of(asked.collect()).await?;
-        let are_members = standings
-            .chunks(2)
-            .any(|both| both.iter().all(|one| one.is_member()));
+        let conversation = tim_core::placement::room_conversation(&earlier.id);
+        let asked = vec![(conversation, founder.clone()), (conversation, member.clone())];
+        let standings = databases.standings_of(asked).await?;
+        let are_members = standings.iter().all(|one| one.is_member());
         Ok(are_members && databases.blockers_of(&founder, &[member]).await?.is_empty())
     }
 
-    async fn related_rooms(&self, account: &AccountId, room: RoomName) -> Result<Vec<RoomId>, Report> {
+    /// Returns the most recently created room in an account's list that has the suffix of `name`.
+    #[crate::boxed]
+    async fn latest_room(
+        &self,
+        account: &AccountId,
+        name: RoomName,
+        except: Option<&RoomId>,
+    ) -> Result<Option<Arc<Room>>, Report> {
+        let mut listed = self.rooms_with_suffix(account, name).await?;
+        listed.retain(|id| Some(id) != except);
+        let rooms = self.runtime.databases.rooms(&listed).await?.into_iter().flatten();
+        Ok(rooms
+            .filter(|room| !room.cancelled)
+            .max_by_key(|room| (room.created_ns, room.id.clone())))
+    }
+
+    async fn rooms_with_suffix(&self, account: &AccountId, name: RoomName) -> Result<Vec<RoomId>, Report> {
         let listed = self.runtime.databases.listed(account).await?;
         let related = listed.into_iter().filter_map(|listed| match listed.what {
-            Listed::Room(id) => RoomName::of(&id)?.is_related_to(&room).then_some(id),
+            Listed::Room(id) => (RoomName::of(&id)?.suffix == name.suffix).then_some(id),
             Listed::Direct(_) => None,
         });
         Ok(related.collect())

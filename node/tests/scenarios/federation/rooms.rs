@@ -136,3 +136,55 @@ async fn member_continues_a_room_with_its_members_only() {
     expect(&mut carol, &["we go on"]).await;
     assert_eq!(carol.history(&room).await, ["last"]);
 }
+
+#[tim_macros::scenario]
+async fn room_has_one_successor_which_keeps_its_removals_and_departures() {
+    let mut net = Federation::start(&[1, 1, 1]).await;
+    let (_, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    let (_, mut carol) = join(&net, GAMMA, "carol", Master(3)).await;
+    let (_, mut removed) = join(&net, GAMMA, "dave", Master(4)).await;
+    let (_, mut departed) = join(&net, BETA, "erin", Master(5)).await;
+    let first = alice.create_room().await;
+    for member in [&mut bob, &mut carol, &mut removed, &mut departed] {
+        befriend(&mut alice, member).await;
+        alice.pull(&first, member).await;
+    }
+    alice.send(&first, "last").await;
+    expect(&mut bob, &["last"]).await;
+    expect(&mut carol, &["last"]).await;
+    net.wipe(ALPHA);
+    let second = continuation(&mut bob, &first).await.unwrap();
+    for member in [&mut carol, &mut removed, &mut departed] {
+        bob.pull(&second, member).await;
+    }
+    assert!(
+        bob.business(business::KICK_ROOM, &second, Some(&removed.id))
+            .await
+            .ok
+    );
+    assert!(departed.business(business::LEAVE_ROOM, &second, None).await.ok);
+    bob.send(&second, "the two of us").await;
+    expect(&mut carol, &["the two of us"]).await;
+
+    assert_eq!(continuation(&mut carol, &first).await.unwrap(), second);
+    let repeated = bob.client.call(in_chat(op::CONTINUE_ROOM, &first)).await;
+    let mut former = vec![removed.id.clone(), departed.id.clone()];
+    former.sort();
+    assert_eq!(
+        (repeated.room.as_ref(), repeated.removed),
+        (Some(&second), Some(former))
+    );
+    let third = continuation(&mut carol, &second).await.unwrap();
+    for outsider in [&mut removed, &mut departed] {
+        assert_error(continuation(outsider, &first).await.err(), "not in the room");
+        for (founder, room) in [(&mut bob, &second), (&mut carol, &third)] {
+            let ack = founder
+                .business(business::PULL_ROOM, room, Some(&outsider.id))
+                .await;
+            assert_error(ack.error, "friend");
+        }
+    }
+    carol.pull(&third, &mut bob).await;
+    assert_eq!(continuation(&mut bob, &first).await.unwrap(), third);
+}

@@ -174,6 +174,10 @@ impl Messenger {
         let continuation = link.encryption.found_continuation(&room).await?;
         let room = continuation.room.clone();
         let accounts = continuation.admitted;
+        if accounts.is_empty() {
+            self.core.shared.list_stale.notify_one();
+            return Ok(room);
+        }
         // Locked and released as in `add_member`.
         let mut device = link.encryption.device().await;
         device.admit(&room, &accounts).await?;

@@ -20,15 +20,18 @@ pub struct Continuation {
 impl Encryption {
     /// Founds a new room with the profile of `earlier`, a room across clusters that this address is in, and
     /// requests to add its members. They need not be friends. Each outcome arrives as an
-    /// [`Event::Ack`](crate::Event::Ack). A repeated call adds the members that are missing.
+    /// [`Event::Ack`](crate::Event::Ack). A repeated call adds the members that are missing, except those
+    /// that have left or were removed. If another member has continued the room, it returns that room.
     ///
     /// # Errors
-    /// This account is not a member, or the room is a local one.
+    /// This account is not a member of the room or of its continuation, or the room is a local one.
     #[tim_macros::boxed]
     pub async fn continue_room(&self, earlier: &str) -> Result<Continuation, Error> {
         let continuation = self.found_continuation(earlier).await?;
-        self.add_members(&continuation.room, &continuation.admitted)
-            .await?;
+        if !continuation.admitted.is_empty() {
+            self.add_members(&continuation.room, &continuation.admitted)
+                .await?;
+        }
         Ok(continuation)
     }
 
@@ -43,15 +46,23 @@ impl Encryption {
             room: Some(earlier.to_owned()),
             ..TimRequest::default()
         };
-        let room = self.client().call_complete(request).await?.room;
-        let room = room.ok_or(tim_e2ee::Error::InvalidResponse)?;
+        let response = self.client().call_complete(request).await?;
+        let room = response.room.ok_or(tim_e2ee::Error::InvalidResponse)?;
+        let former = response.removed.unwrap_or_default();
+        let mut admitted = Vec::new();
+        let mut left_out = Vec::new();
+        if !room.starts_with(self.client().node()) {
+            return Ok(Continuation {
+                room,
+                admitted,
+                left_out,
+            });
+        }
         let mut device = self.device().await;
         device.enable(&(&Chat::Room(room.clone())).into()).await?;
         let present = device.members(&room).await?;
-        let mut admitted = Vec::new();
-        let mut left_out = Vec::new();
         for member in device.members(earlier).await? {
-            if present.iter().any(|one| one.account == member.account) {
+            if former.contains(&member.account) || present.iter().any(|one| one.account == member.account) {
                 continue;
             }
             // Only the earlier founder's signed list counts, or a server could add a reader.

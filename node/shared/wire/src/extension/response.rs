@@ -27,7 +27,8 @@ wire_struct! {
         /// `conversations`: those that are new or have changed. Otherwise the older form of `invitations` or
         /// `linkPreview`.
         optional 6 "conversations" conversations: Vec<TimConversation>,
-        /// `conversations`: the `key`s of those that are no longer listed.
+        /// `conversations`: the `key`s of those that are no longer listed. `continueRoom`: the room's former
+        /// members.
         optional 7 "removed" removed: Vec<String>,
         /// `history`, `search`, `pins`: the page.
         optional 8 "messages" messages: Vec<TimHistoryItem>,
