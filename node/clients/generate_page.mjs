@@ -48,6 +48,7 @@ const STAND_INS = {
   "client.ts ./message_writer.ts": "shared/unused.ts",
   "messaging.ts ./transfers.ts": "media/lazy_transfers.ts",
   "index.ts ./names.ts": "shared/unused.ts",
+  "index.ts ./recovery.ts": "shared/unused.ts",
   "index.ts ./sign_on.ts": "shared/unused.ts",
   "app/messenger.ts ../sign_on.ts": "account/lazy_sign_on.ts",
   "app/messenger.ts ./local_search.ts": "shared/unused.ts",

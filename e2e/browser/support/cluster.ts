@@ -22,6 +22,8 @@ export interface ClusterOptions {
   federation?: boolean;
   /** Makes those two partners. */
   partners?: boolean;
+  /** TOML that is appended to the second cluster's configuration. */
+  peerConfig?: string;
   /** Stores attachments of up to 4 MiB in the cluster's directory. */
   attachments?: boolean;
   /** Configures push notifications, with a receiver on loopback in place of the providers. */

@@ -47,9 +47,9 @@ function switchTo(name) {
   return view.signal;
 }
 
-/** @param {State} state */
-function showConnection(state) {
-  setText(byId("connection"), CONNECTION[state]);
+/** @param {State} state @param {string} [note] */
+function showConnection(state, note) {
+  setText(byId("connection"), CONNECTION[state] + (note && state !== "online" ? ` ${note}` : ""));
   byId("connection").className = state === "online" ? "unseen" : "banner";
 }
 
@@ -139,7 +139,7 @@ function showMessenger(chat, name) {
   addEventListener("beforeunload", (event) => eitherSide((it) => it.isSending) && event.preventDefault(), { signal });
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
-    showConnection(state);
+    showConnection(state, error?.timCode === "TIM-P212" ? describe(error) : address?.note);
     if (state === "online") checkServer(client.server);
     if (state !== "closed") return;
     if (chat.ended === "otherTab") return showPaused(name);
@@ -183,7 +183,9 @@ function showMessenger(chat, name) {
     clearHash();
     show(chat);
   };
-  const address = AddressSession && new AddressSession(chat, ended, signal);
+  // After a login with the recovery key, the only session is the address's.
+  const address = AddressSession && !chat.isAddress ? new AddressSession(chat, ended, signal) : undefined;
+  if (address) address.onNote = () => signal.aborted || showConnection(client.state ?? "connecting", address.note);
   show(chat);
 }
 

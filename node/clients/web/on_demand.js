@@ -23,4 +23,6 @@ export const privateForms = () => loaded(import("./encryption/private_forms.js")
 /** @param {import("./chat.js").Chat} chat */
 export const calls = (chat) => loaded(import("./calls/call_view.js")).then(({ callsOf }) => callsOf(chat));
 
+export const recovery = () => loaded(import("./account/recovery.ts"));
+
 export const signOn = () => loaded(import("./account/sign_on.js"));

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use std::net::IpAddr;
 use tim_node_service::Error;
 use tim_node_service::accounts::Requester;
+use tim_wire::extension::login::KEY_LOGIN;
 use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 
 /// Handles `/tim2`. Commands other than register, token and 98 get an empty response, as in upstream tim.
@@ -48,6 +49,14 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
 }
 
 async fn token(edge: &Edge, auth: &TimAuth, from: IpAddr) -> Result<TimAck, Refusal> {
+    if let Some(answer) = auth.extend.as_ref().and_then(|extend| extend.get(KEY_LOGIN)) {
+        let addresses = &edge.service.addresses;
+        let response = addresses.log_in_with_key(auth, answer, Requester::client(from));
+        return Ok(TimAck {
+            n: Some(edge.watch("token", response).await?),
+            ..TimAck::success(Command::Token)
+        });
+    }
     let accounts = &edge.service.accounts;
     let verified = edge.watch(
         "checkPassword",

@@ -43,6 +43,8 @@ struct Options {
     federation: bool,
     /// Makes those two partners.
     partners: bool,
+    /// TOML that is appended to the second cluster's configuration.
+    peer_config: String,
     /// Stores attachments of up to 4 MiB in the cluster's directory.
     attachments: bool,
     /// Points the push providers at a receiver on loopback.
@@ -201,6 +203,7 @@ async fn serve(socket: TcpStream) -> Option<()> {
     let cluster = if options.federation {
         let network = network.insert(Federation::prepare(&[1, 1]));
         network[ALPHA].extra.push_str(&options.config);
+        network[BETA].extra.push_str(&options.peer_config);
         if options.partners {
             network.pair(ALPHA, BETA);
         }

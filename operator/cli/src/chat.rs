@@ -93,7 +93,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments
     if arguments.private || arguments.peer.as_deref().is_some_and(is_invitation) {
         return private::run(terminal, global, arguments).await;
     }
-    if arguments.network || arguments.peer.as_deref().is_some_and(is_meant_as_address) {
+    if arguments.network || arguments.recover || arguments.peer.as_deref().is_some_and(is_meant_as_address) {
         return session::run_as_address(terminal, global, arguments).await;
     }
     let login = &arguments.login;

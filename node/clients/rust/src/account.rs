@@ -94,7 +94,7 @@ pub async fn ensure_account(
 }
 
 /// Sends a request to the first reachable address.
-async fn request(
+pub(crate) async fn request(
     server: &Server,
     command: Command,
     auth: &TimAuth,

@@ -41,6 +41,7 @@ pub mod network;
 mod options;
 mod partner;
 pub mod private;
+pub mod recovery;
 mod requests;
 mod rooms;
 mod route;

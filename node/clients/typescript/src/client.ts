@@ -328,11 +328,18 @@ export class Client extends Management {
 
   /**
    * Founds a new room with the profile and members of a room across clusters, whose founder may be gone. They need not
-   * be friends. `leftOut` names those that cannot be added now; a repeated call adds the missing ones.
+   * be friends. `leftOut` names those that cannot be added now; a repeated call adds the missing ones, except those
+   * that have left or were removed. If another member has continued the room, it returns that room.
    */
   async continueRoom(earlier: string): Promise<{ room: string; leftOut: string[] }> {
-    const { room = "" } = await this.request("continueRoom", { room: earlier });
-    const { admitted, leftOut } = await (await import("./continuation.ts")).earlierMembers(this, earlier, room);
+    const { room = "", removed = [] } = await this.request("continueRoom", { room: earlier });
+    if (!room.startsWith(this.account)) return { room, leftOut: [] };
+    const { admitted, leftOut } = await (await import("./continuation.ts")).earlierMembers(
+      this,
+      earlier,
+      room,
+      removed,
+    );
     await this.#changeMembers(room, async () => {
       await this.encryption.admit(room, admitted);
       for (const each of admitted) await this.#change(Business.AddMember, room, each).catch(() => leftOut.push(each));

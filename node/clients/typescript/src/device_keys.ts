@@ -3,7 +3,7 @@
 import { type DeviceStore, sameBytes } from "./device_store.ts";
 import { TimError } from "./errors.ts";
 import type { Response } from "./extension.ts";
-import { loadModule, type Module, toTimError } from "./wasm.ts";
+import { loadModule, type Module, toTimError, withoutHosts } from "./wasm.ts";
 
 /** How often an operation starts again because another client has changed the store. */
 const CONFLICTS_MAX = 3;
@@ -73,8 +73,10 @@ export class DeviceKeys {
 
   /** Runs an operation of node/clients/e2ee/wasm. */
   run<Result = void>(operation: string, fields: object = {}): Promise<Result> {
+    const { recoveryKey } = fields as { recoveryKey?: unknown };
+    const given = typeof recoveryKey === "string" ? { ...fields, recoveryKey: withoutHosts(recoveryKey) } : fields;
     return this.#inTurn(() =>
-      this.#withDevice(async (device) => JSON.parse(await device.run(operation, JSON.stringify(fields)))),
+      this.#withDevice(async (device) => JSON.parse(await device.run(operation, JSON.stringify(given)))),
     );
   }
 

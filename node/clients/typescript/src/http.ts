@@ -34,7 +34,7 @@ function request(fetch: Fetch, url: string, path: string, body?: Bytes): Promise
   });
 }
 
-async function post(url: string, frame: Bytes, options: HttpOptions): Promise<string> {
+export async function post(url: string, frame: Bytes, options: HttpOptions): Promise<string> {
   const fetch = requireFetch(options.fetch);
   let ack: Payload;
   try {

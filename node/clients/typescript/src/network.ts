@@ -3,7 +3,7 @@
 import type { DeviceKeys, Host } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
 import { TimError } from "./errors.ts";
-import { loadModule, toTimError } from "./wasm.ts";
+import { loadModule, toTimError, withoutHosts } from "./wasm.ts";
 
 export interface NetworkCluster {
   id: string;
@@ -119,10 +119,10 @@ export class Network {
   }
 }
 
-async function addressOf(recoveryKey: string): Promise<string> {
+export async function addressOf(recoveryKey: string): Promise<string> {
   const module = await loadModule();
   try {
-    return module.addressOf(recoveryKey);
+    return module.addressOf(withoutHosts(recoveryKey));
   } catch (thrown) {
     throw toTimError(thrown);
   }

@@ -31,6 +31,9 @@ export function loadModule(): Promise<Module> {
   return loading;
 }
 
+/** Removes the URLs of the hosts from a saved key, because the module reads only the key. */
+export const withoutHosts = (savedKey: string) => savedKey.replace(/wss?:\/\/\S*/g, "").trim();
+
 /** Converts an error of the module, which it throws as JSON. */
 export function toTimError(thrown: unknown): unknown {
   if (typeof thrown !== "string") return thrown;

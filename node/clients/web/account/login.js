@@ -10,7 +10,7 @@ import { lastingLogin, lastName, session } from "../shared/storage.js";
 import { askForDisplayName } from "./display_name.js";
 import { connect, savedLogin, stayLoggedIn } from "./session.js";
 import { canEncrypt } from "./store_key.js";
-import { signOn } from "../on_demand.js";
+import { recovery, signOn } from "../on_demand.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Account } from "@timcluster/client" */
@@ -112,6 +112,8 @@ export function loginView(problem, done, resume) {
   setText(error, problem);
   (name.value ? password : name).focus();
   if (providers.length > 0) offerSignOn(form, error);
+  const withKey = () => attempt(recovery().then((dialogs) => dialogs.logIn(input("stay").checked, done)));
+  if (about.federation) byId("resume").after(button(t`Use a recovery key`, withKey));
   onSubmit(form, async ({ submitter }) => {
     if (form.ariaBusy) return;
     form.ariaBusy = "true";

@@ -6,8 +6,10 @@ import { askForDisplayName } from "./display_name.js";
 import { confirmed, showForm } from "../shared/dialogs.js";
 import { button, element, setText, toast } from "../shared/dom.js";
 import { createIdentity, RECOVERY_FIELD } from "../encryption/encryption_forms.js";
-import { attempt } from "../shared/errors.js";
+import { attempt, describe, movedText } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
+import { recovery } from "../on_demand.js";
+import { hostName } from "../shared/server.js";
 import { deviceId } from "../shared/storage.js";
 import { hasPush, subscribe } from "./push.js";
 import { LoginArea } from "./login_area.js";
@@ -22,6 +24,7 @@ const WAIT_MS = 120_000;
 const STANDBY_AFTER_MS = 2000;
 const LOGOUT_WAIT_MS = 2000;
 const PARTNER = t`A partner of this server keeps a copy of your encrypted chats, and takes over if this server fails. It sees whom you talk to.`;
+const AT_STANDBY = t`Your network chats continue at your standby server.`;
 const STANDBY_STATES = {
   copying: t`Your standby server is copying your chats.`,
   active: t`Your standby server takes over if the other one fails.`,
@@ -42,6 +45,9 @@ function progressText({ conversations = 0, copied = 0, files = 0, filesCopied = 
 export class AddressSession {
   /** Set while the address is logged in. @type {Chat | undefined} */
   chat;
+  /** What the user must know while the local account is offline. */
+  note = "";
+  onNote = () => {};
   #local;
   #ended;
   #isLoggingOut = false;
@@ -71,6 +77,10 @@ export class AddressSession {
     });
     this.#resumed = Promise.race([online, atStandby]);
     signal.addEventListener("abort", () => this.#resumed.then(() => this.chat?.client.close()));
+  }
+
+  get local() {
+    return this.#local;
   }
 
   /** Asks the user to join if necessary. Resolves to nothing if they cancel. */
@@ -124,6 +134,7 @@ export class AddressSession {
     return showForm(form, async (value) => {
       await this.#local.client.network.leave(value("key"));
       await this.#until(({ address }) => !address);
+      new LoginArea(addressSession(this.#local.me)).erase();
       toast(t`This server no longer hosts your address.`);
     });
   }
@@ -149,6 +160,28 @@ export class AddressSession {
     // A new second host may lack the keys. A first one has no other source for them than this device.
     const isFirst = hosts.length === 1 || standbyState === "copying";
     if (state === "active" || (state === "copying" && isFirst)) await this.#connect();
+    if (!state) await this.#announceMove().catch(console.warn);
+  }
+
+  /** Names the hosts of an address that has left this server. By default, it is the one that this browser has had. */
+  async #announceMove(address = "") {
+    const [[, saved = ""] = []] = await new LoginArea(addressSession(this.#local.me)).read("device");
+    const former = address || saved.match(/"account":"([^"]+)/)?.[1];
+    const found = former ? await this.#local.client.network.find(former) : undefined;
+    const hasMoved = found?.hosts.every(({ id }) => id !== found.cluster.id) ?? false;
+    if (found && hasMoved) toast(movedText(found.hosts.map(hostName).join(", ")));
+    return hasMoved;
+  }
+
+  /** Explains why the address is online without the local account, or why the standby refuses it. @param {Chat} chat */
+  #explainState({ client }) {
+    client.on("state", ({ state, error }) => {
+      const isRefused = error?.timCode === "TIM-P212" || error?.timCode === "TIM-P214";
+      if (isRefused) this.note = describe(error);
+      else if (state === "online") this.note = AT_STANDBY;
+      else if (this.note === AT_STANDBY) this.note = "";
+      this.onNote();
+    });
   }
 
   async #connect() {
@@ -161,9 +194,22 @@ export class AddressSession {
 
   async #logIn() {
     const local = this.#local;
-    const credentials = { token: () => local.client.network.token() };
+    /** @type {Chat | undefined} */
+    let opened;
+    const token = () =>
+      local.client.network.token().catch((error) => {
+        // After a restore of this server, the standby may still serve the address.
+        const stop = (/** @type {boolean} */ hasMoved) => hasMoved && opened?.client.close();
+        if (error.timCode === "TIM-P125") this.#announceMove(opened?.me).then(stop, console.warn);
+        throw error;
+      });
+    const credentials = { token };
     /** @param {Chat} chat */
-    const prepare = (chat) => alertWhileAway(chat, local.client);
+    const prepare = (chat) => {
+      opened = chat;
+      alertWhileAway(chat, local.client);
+      this.#explainState(chat);
+    };
     const chat = await connect(addressSession(local.me), credentials, { tabs: false, prepare });
     chat.on.change = () => local.changed();
     if (local.client.state !== "closed") attempt(keepWork(chat));
@@ -173,6 +219,8 @@ export class AddressSession {
       if (local.client.state === "closed") return;
       this.#ended();
       if (error) toast(t`Your network chats are disconnected. This server may no longer host your address.`);
+      // The standby's refusal of the next login names a new home.
+      if (error?.kind === "loggedOut" && local.client.state !== "online") this.#connect().catch(() => {});
     });
     this.chat = chat;
     local.changed();
@@ -186,14 +234,18 @@ export class AddressSession {
     const content = [element("p", {}, text)];
     const standby = element("input", { type: "checkbox", checked: true });
     const choice = () => (standby.checked ? {} : { standby: "" });
-    if ((await this.#local.client.network.status()).partners) {
+    const { cluster, partners } = await this.#local.client.network.status();
+    if (partners) {
       content.push(element("label", { className: "switch" }, t`Use a standby server`, standby));
       content.push(element("p", { className: "hint" }, PARTNER));
     }
     if ((await this.#local.keys.refresh()) === "notSetUp") {
       const create = button(t`I have no recovery key yet`, async () => {
         const join = (/** @type {string} */ key) => this.#join(key, "new", undefined, choice());
-        if (await createIdentity(this.#local, "create", join)) create.closest("dialog")?.close();
+        const hosts = [cluster, ...(standby.checked ? (partners?.slice(0, 1) ?? []) : [])];
+        const { keyCopies } = await recovery();
+        const copies = (/** @type {string} */ key) => keyCopies(key, hosts, cluster.id);
+        if (await createIdentity(this.#local, "create", join, copies)) create.closest("dialog")?.close();
       });
       content.push(create);
     }

@@ -40,6 +40,8 @@ export async function stayLoggedIn(client, name) {
 /** Returns the name of the session of an account's network address. @param {string} account */
 export const addressSession = (account) => `address of ${account}`;
 
+export const thisDevice = (id = deviceId()) => ({ id, resource: deviceName(), termtyp: TERMTYP_BROWSER });
+
 /** Resolves at the login, or when the server seems unreachable. @param {Messenger} messenger @returns {Promise<void>} */
 function firstAttempt(messenger) {
   return new Promise((resolve, reject) => {
@@ -74,7 +76,7 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
     listSystem: true,
     presence: true,
     ...overrides,
-    device: { id: overrides.device?.id ?? deviceId(), resource: deviceName(), termtyp: TERMTYP_BROWSER },
+    device: thisDevice(overrides.device?.id),
   });
   const chat = new Chat(messenger, area, history);
   chat.client.on("rewind", showRewind);

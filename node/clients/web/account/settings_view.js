@@ -1,7 +1,7 @@
 // The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
 import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
-import { loaded } from "../on_demand.js";
+import { loaded, recovery } from "../on_demand.js";
 import { playSound } from "./alerts.js";
 import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
@@ -13,7 +13,7 @@ import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
-import { about, providers } from "../shared/server.js";
+import { about, hostName, providers } from "../shared/server.js";
 import { playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
 
 /** @import { AddressSession } from "./network.js" */
@@ -112,11 +112,13 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     const { hosts, cluster, standby, invitation = me, waiting = [] } = await client.network.status();
     // It is not percent-encoded, so that every client finds the invitation in it.
     link.href = `#add=tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
-    setText(byId("hosts"), hosts.map(({ id }) => (id === cluster.id ? t`${id} (this server)` : id)).join("\n"));
+    const names = hosts.map((host) => (host.id === cluster.id ? t`${hostName(host)} (this server)` : hostName(host)));
+    setText(byId("hosts"), names.join("\n"));
+    byId("replace-host").hidden = hosts.length < 2;
     // A room's ID is longer than an address, and its topic is in the missing log.
     const chats = waiting.map((id) => (id.length > me.length ? t`Room` : chat.people.name(id))).join(", ");
     setText(byId("waiting-chats"), chats && t`These chats resume when their hosts return: ${chats}`);
-    byId("leave-host").hidden = hosts.length < 2 || Boolean(standby);
+    byId("leave-host").hidden = hosts.length < 2 || Boolean(standby) || !address;
     const { text = "", canAdd } = (await address?.describeStandby()) ?? {};
     setText(byId("standby-state"), text);
     byId("add-standby").hidden = !canAdd;
@@ -155,12 +157,24 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   signal.addEventListener("abort", () => chat.watchers.delete(drawProfile));
   byId("edit-profile").addEventListener("click", () => editProfile(chat));
   byId("hosting").hidden = !chat.isAddress;
-  for (const id of ["change-password", "delete-account", "log-out"]) byId(id).hidden = chat.isAddress;
+  for (const id of ["change-password", "delete-account"]) byId(id).hidden = chat.isAddress;
+  // A login with the recovery key has no local account.
+  byId("log-out").hidden = chat.isAddress && Boolean(address);
   if (savedSignOn(name)) byId("change-password").hidden = true;
   if (about.selfDeletion === false) byId("delete-account").hidden = true;
   byId("link-login").hidden = chat.isAddress || providers.length === 0;
   byId("link-login").addEventListener("click", () =>
     loaded(import("./link_forms.js")).then(({ offerLinks }) => offerLinks(byId("link-login"), name), report),
+  );
+  byId("save-key").addEventListener("click", () =>
+    recovery()
+      .then(({ saveKey }) => saveKey(chat))
+      .catch(report),
+  );
+  byId("replace-host").addEventListener("click", () =>
+    recovery()
+      .then(({ replaceHost }) => replaceHost(chat, address?.local))
+      .catch(report),
   );
   byId("leave-host").addEventListener("click", () => address?.leave());
   byId("add-standby").addEventListener("click", () => address?.addStandby().then(showHosts).catch(report));

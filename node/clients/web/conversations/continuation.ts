@@ -26,7 +26,7 @@ export function continuationActions(chat: Chat, room: string): { label: string; 
 }
 
 async function continueRoom(chat: Chat, earlier: string): Promise<void> {
-  const question = t`You become the owner of a new room with the same members. This room and its history stay. Use this if its owner is gone or hands it over.`;
+  const question = t`You become the owner of a new room with the same members. This room and its history stay. Use this if its owner is gone or hands it over. If another member has done so already, that room opens instead.`;
   if (!(await confirmed(question, t`Continue`))) return;
   const { room, leftOut } = await chat.apply(chat.client.continueRoom(earlier));
   select({ room });

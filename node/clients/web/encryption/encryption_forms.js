@@ -26,8 +26,9 @@ const code = (text, className) =>
  * @param {Chat} chat
  * @param {"create" | "reset"} action
  * @param {(key: string) => Promise<void>} [next] A further step that needs the key.
+ * @param {(key: string) => Node[]} [copies] The ways to save the key, in place of the plain download.
  */
-export async function createIdentity(chat, action, next) {
+export async function createIdentity(chat, action, next, copies) {
   const key = await chat.client.encryption.generateRecoveryKey();
   const download = () => saveFile(new Blob([`${key}\n`]), "timcluster.recovery");
   const content = [
@@ -35,7 +36,7 @@ export async function createIdentity(chat, action, next) {
       t`This is your recovery key. You need it to read your encrypted chats on another device. The server cannot restore it.`,
     ),
     code(key, "recovery"),
-    button(t`Download`, download),
+    ...(copies?.(key) ?? [button(t`Download`, download)]),
   ];
   const fields = [{ name: "saved", label: t`I have saved it in a safe place`, checkbox: true, required: true }];
   const form = { title: t`Save your recovery key`, label: action === "create" ? t`Set up` : t`Reset`, content, fields };

@@ -35,6 +35,14 @@ const SENTENCES = new Map([
   ["TIM-P141", t`You have added too many private contacts today. Try again tomorrow.`],
   ["TIM-P156", t`You need an invitation code to register. Ask an administrator for one.`],
   ["TIM-P157", t`This invitation code is wrong, expired or used up. If you have already registered, log in.`],
+  [
+    "TIM-P212",
+    t`Your standby server waits for your own server to confirm your access. Nothing is lost. If your server is gone for good, join the network on another one with your recovery key.`,
+  ],
+  [
+    "TIM-P213",
+    t`Your recovery key cannot log in. Log in to your account on your own server, or ask its administrator.`,
+  ],
   ["password 4102", t`The password is wrong.`],
   ["password 4105", t`The password is wrong.`],
   ["stream 4104", t`This is not a stream ID.`],
@@ -84,6 +92,10 @@ const UNREADABLE = new Map([
   ["identityChanged", t`The sender's identity has changed. Accept the new one to read this message.`],
 ]);
 
+/** @param {string} hosts */
+export const movedText = (hosts) =>
+  t`Your address has moved to ${hosts}. Log in there, with your account or your recovery key.`;
+
 const outdatedText = () => t`The server may have lost the message that this refers to. Check the chat and try again.`;
 
 /**
@@ -114,6 +126,8 @@ export function describe(error, context) {
   if (error.kind === "loggedOut") {
     return t`You were logged out by a login elsewhere, a password change or an administrator.`;
   }
+  // The server's text ends with the new home's URL or ID.
+  if (error.timCode === "TIM-P214") return movedText(error.message.replace(/^.* (wss?:\/\/)?|\/.*/g, ""));
   if (error.reason === "rewind") return outdatedText();
   if (error.code === undefined && !error.reason && (error.kind === "timeout" || error.kind === "disconnected")) {
     return t`The server is not responding. Check your connection and try again.`;

@@ -9,6 +9,9 @@ import { currentLogin, dropProviderTokens, pendingSignOn, savedAbout } from "./s
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
 
+/** Returns the domain that a cluster advertises, or else its ID. @param {{id?: string, clientUrl?: string}} cluster */
+export const hostName = ({ id = "", clientUrl = "" }) => (URL.canParse(clientUrl) && new URL(clientUrl).host) || id;
+
 const RETRY_MS = 5000;
 
 /** Notifications and the installed app open the page without its tenant, so it defaults to that of the stored login. */

@@ -1,5 +1,6 @@
 // Replaces the SDK's modules that the page never calls: `Messenger.search`, `Timeline.download` and
-// `Client.startMessage`. The page imports `nameMatcher` and the steps of a sign-on from their own modules.
+// `Client.startMessage`. The page imports `nameMatcher`, the steps of a sign-on and the recovery key's functions
+// from their own modules.
 
 function omitted(): never {
   throw new Error("the page's bundle omits this part of the SDK");
@@ -21,6 +22,9 @@ export {
   omitted as beginSignOn,
   omitted as endSignOn,
   omitted as finishSignOn,
+  omitted as hostsOfKey,
+  omitted as keyWithHosts,
+  omitted as logInWithKey,
   omitted as SignOnError,
   omitted as signOnProviders,
 };

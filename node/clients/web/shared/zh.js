@@ -34,10 +34,25 @@ export default {
   "Add a friend": "添加好友",
   "Add a standby server": "添加备用服务器",
   "Add a standby server…": "添加备用服务器…",
+  "Both of your hosts respond.": "你的两台托管服务器都有响应。",
+  "Do this whenever your hosts change, so that you know where to go if one is lost.":
+    "每次更换托管服务器后都请重新保存，这样其中一台丢失时你就知道该去哪里。",
   "Find people and rooms": "查找用户和群聊",
+  "Log in with a recovery key": "用恢复密钥登录",
   "Name of a person or room": "用户或群聊的名称",
+  "Paste your saved key to open your network chats. It works at each of your hosts, without an account there.":
+    "粘贴保存的密钥即可打开你的网络聊天。它在你的每台托管服务器上都有效，无需在那里拥有账号。",
   People: "用户",
+  "QR code": "二维码",
+  "Register or log in on another server of the network. Choose “Join the network” there, and enter your recovery key and this invitation. That server then offers to replace the host that does not respond.":
+    "请在网络中的另一台服务器上注册或登录，选择“加入网络”，然后输入恢复密钥和此邀请。该服务器随后会询问是否替换没有响应的托管服务器。",
+  "Replace a lost host": "替换丢失的托管服务器",
+  "Replace a lost host…": "替换丢失的托管服务器…",
   "Replace it": "替换",
+  "Save your key with your hosts": "保存密钥和托管服务器",
+  "Save your key with your hosts…": "保存密钥和托管服务器…",
+  "The file and the QR code also name your hosts, where the key logs you in: {0}":
+    "文件和二维码中还包含你的托管服务器，你可以在那里用密钥登录：{0}",
   "The server is still indexing names, so some may be missing.": "服务器仍在为名称建立索引，结果可能不完整。",
   "Open rooms": "公开群聊",
   "No person found.": "没有找到用户。",
@@ -49,6 +64,9 @@ export default {
   "Choose one of the results.": "请从搜索结果中选择一项。",
   "Anyone can find and join it": "任何人都可以找到并加入",
   Profile: "个人资料",
+  "This is not the recovery key of your address.": "这不是你的地址的恢复密钥。",
+  "This server does not host your address.": "此服务器没有托管你的地址。",
+  "Use a recovery key": "使用恢复密钥",
   "Use a standby server": "使用备用服务器",
   "View profile": "查看资料",
   "Send a message": "发消息",
@@ -118,8 +136,8 @@ export default {
   "These members could not be added: {0}": "无法添加以下成员：{0}",
   "You are invited to a chat. Log in here, or paste this link into “Add a friend” on your own server.":
     "有人邀请你聊天。请在此登录，或将此链接粘贴到你自己服务器的“添加好友”中。",
-  "You become the owner of a new room with the same members. This room and its history stay. Use this if its owner is gone or hands it over.":
-    "你将成为一个成员相同的新群聊的群主，本群聊及其记录保持不变。适用于群主已离开或要移交群聊的情况。",
+  "You become the owner of a new room with the same members. This room and its history stay. Use this if its owner is gone or hands it over. If another member has done so already, that room opens instead.":
+    "你将成为一个成员相同的新群聊的群主，本群聊及其记录保持不变。适用于群主已离开或要移交群聊的情况。如果其他成员已经这样做了，则会打开那个群。",
   Conversations: "聊天列表",
   Copy: "复制",
   "Copy code": "复制代码",
@@ -430,6 +448,15 @@ export default {
   "Use a password": "使用密码",
   "Choose your name": "设置你的名字",
   "Other users see this name. You can change it in the settings.": "其他用户会看到这个名字。你可以在设置中修改。",
+  "Your address has moved to {0}. Log in there, with your account or your recovery key.":
+    "你的地址已迁移到 {0}。请在那里用账号或恢复密钥登录。",
+  "Your hosts have changed. Save your key again.": "你的托管服务器已更改。请重新保存密钥。",
+  "Your key names these hosts. Log in at one of them:": "你的密钥列出了以下托管服务器，请在其中一台登录：",
+  "Your network chats continue at your standby server.": "你的网络聊天正通过备用服务器继续。",
+  "Your recovery key cannot log in. Log in to your account on your own server, or ask its administrator.":
+    "无法用恢复密钥登录。请在你自己的服务器上登录账号，或联系其管理员。",
+  "Your standby server waits for your own server to confirm your access. Nothing is lost. If your server is gone for good, join the network on another one with your recovery key.":
+    "备用服务器正在等待你的服务器确认你的访问权限。没有任何数据丢失。如果你的服务器已永久停用，请在另一台服务器上用恢复密钥加入网络。",
   "single sign-on": "单点登录",
   "Single sign-on failed: {0}.": "单点登录失败：{0}。",
   "Linked. This login now opens your account.": "已关联。此登录方式现在会进入你的账号。",
@@ -633,6 +660,8 @@ export default {
   deactivated: "已停用",
   "Verified by the sign-on provider": "已由登录服务验证",
   "Your name comes from your sign-on provider.": "你的名字来自登录服务。",
+  "{0} does not respond. Drop it for good? A partner of this server takes its place, if there is one.":
+    "{0} 没有响应。要永久移除它吗？如果此服务器有合作服务器，它将取而代之。",
   "{0} has no access to this chat. Ask an administrator for it, or log in with another account.":
     "{0} 无权使用此聊天。请联系管理员，或使用其他账号登录。",
   "not a friend": "非好友",

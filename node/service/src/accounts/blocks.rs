@@ -85,6 +85,9 @@ pub async fn block(
     if is_blocked {
         let withdrawn = withdrawal::withdraw_all_by(&accounts.runtime, account).await;
         withdrawn.map_err(BlockError::Database)?;
+    } else {
+        let queued = accounts.reconfirm_guest(account).await;
+        queued.map_err(BlockError::Database)?;
     }
     Ok(unreached)
 }

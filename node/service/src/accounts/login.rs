@@ -7,7 +7,7 @@ use super::grants::Grant;
 use super::named_devices::LoginDevice;
 use super::requester::Secret;
 use super::token_sessions::Presented;
-use super::{Accounts, Requester, Verified, devices, revocation, stamps, standby_credentials};
+use super::{Accounts, Requester, Verified, devices, key_login, revocation, stamps, standby_credentials};
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeMap;
@@ -121,7 +121,7 @@ pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> 
     Ok(principal.account)
 }
 
-fn credential_of(auth: &TimAuth) -> Option<&str> {
+pub(super) fn credential_of(auth: &TimAuth) -> Option<&str> {
     auth.extend.as_ref()?.get(login::CREDENTIAL).map(String::as_str)
 }
 
@@ -256,6 +256,9 @@ async fn by_credential(
             requester,
         )
         .await;
+    }
+    if token.starts_with(key_login::PREFIX) {
+        return key_login::authenticate(accounts, (auth, token), requester).await;
     }
     let is_sign_on = token.starts_with(SIGN_ON_PREFIX);
     let (purpose, proof) = if is_sign_on {

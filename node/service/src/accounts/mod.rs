@@ -53,6 +53,7 @@ mod device_removal;
 mod finding;
 mod inference;
 mod invitation_codes;
+mod key_login;
 pub mod login;
 mod name_assignment;
 mod parts;

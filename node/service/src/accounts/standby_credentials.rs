@@ -74,6 +74,11 @@ impl Claims {
     }
 }
 
+/// Returns the address that a credential names. It is not verified.
+pub(super) fn named_address(token: &str) -> Option<Address> {
+    Claims::decode(token).map(|(claims, _)| claims.address)
+}
+
 /// Returns the key of the credentials that are issued under a stamp.
 pub(crate) fn key(standby: &Standby, stamp: SecurityStamp) -> [u8; 32] {
     let tag = hmac::sign(
@@ -114,7 +119,7 @@ pub(crate) async fn issue(
 }
 
 /// Fails if what this cluster knows of a guest may be outdated. The device then keeps its credential.
-fn require_confirmation(runtime: &Runtime, guest: &Guest) -> Result<(), Error> {
+pub(super) fn require_confirmation(runtime: &Runtime, guest: &Guest) -> Result<(), Error> {
     let detail = if stores_origins(runtime) && guest.confirmation.epoch != runtime.databases.rewind_epoch() {
         "this standby was restored; retry in a few seconds"
     } else if is_overdue(guest) {

@@ -11,6 +11,7 @@ mod join;
 mod rekey;
 mod rooms;
 mod rules;
+mod saved_key;
 mod settings;
 mod signal_queue;
 mod signals;

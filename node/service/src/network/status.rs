@@ -187,7 +187,7 @@ async fn describe(network: &Network, record: Option<&Signed<HostRecord>>) -> Tim
     }
 }
 
-async fn describe_cluster(network: &Network, id: ClusterId) -> TimHost {
+pub(super) async fn describe_cluster(network: &Network, id: ClusterId) -> TimHost {
     let client_url = if id == network.id() {
         network.client_url()
     } else {

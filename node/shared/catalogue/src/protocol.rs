@@ -612,4 +612,24 @@ causes! {
         remedy: "retry, or log in at the home; if the home is lost, replace it with the recovery key",
         severity: Retried,
     }
+
+    KEY_LOGIN_REFUSED = "TIM-P213" {
+        name: "key_login_refused",
+        reason: "KeyLoginRefused",
+        what: "A host of an address does not accept its recovery key as a login.",
+        why: "The address or its account is blocked, the account does not log in with a password that its home stores, or a host is below feature level 7.",
+        meaning: "The device was not added. The address and its messages are unchanged.",
+        remedy: "log in to the account at the home, or ask its administrator; if the home is lost, replace it from an account on any cluster",
+        severity: Stays,
+    }
+
+    HOME_REPLACED = "TIM-P214" {
+        name: "home_replaced",
+        reason: "HomeReplaced",
+        what: "A device's credential for a standby has ended, and its address has a new home.",
+        why: "The user has replaced the home on another device, which ends the credentials of all devices.",
+        meaning: "The message names the new home. No message is lost.",
+        remedy: "log in at the new home, or log in with the recovery key",
+        severity: Stays,
+    }
 }

@@ -1656,6 +1656,9 @@ pub struct StandbyRequest {
     /// The address's owner is deleted, so the callee erases its copy.
     #[prost(bool, tag = "2")]
     pub is_deleted: bool,
+    /// The address's recovery key may log a new device in. Version 0.7 sends false, because it reports no bans.
+    #[prost(bool, tag = "9")]
+    pub allows_key_login: bool,
     /// Rises with each new key. The standby keeps a key of a higher version. Version 0.7 sends 0, which replaces any key.
     #[prost(int64, tag = "3")]
     pub key_version: i64,

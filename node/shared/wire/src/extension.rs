@@ -68,6 +68,9 @@ pub mod login {
     pub const GAPS: &str = "tim.gaps";
     /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
     pub const CREDENTIAL: &str = "tim.credential";
+    /// In a token request: empty to get a challenge, or the proof that an address's recovery key has signed
+    /// it. The response to a proof is a [`CREDENTIAL`] for the [`DEVICE`].
+    pub const KEY_LOGIN: &str = "tim.keyLogin";
     /// In a registration: the invitation code, if the server needs one.
     pub const INVITATION_CODE: &str = "tim.invitationCode";
 }

@@ -38,7 +38,7 @@ pub use quota::{Exceeded, Quota, Usage, reserve, usage};
 pub use scan::{
     MessageState, ScanCursor, entry_at, find_carrier, list, message_state, owned_by, pending, scan,
 };
-pub use ticket::{issue_ticket, open_ticket};
+pub use ticket::{issue_login_ticket, issue_ticket, open_login_ticket, open_ticket};
 
 /// Lower versions are those of pending uploads, so that SQL can count them without decrypting.
 const FIRST_SETTLED_VERSION: i64 = 1_000;

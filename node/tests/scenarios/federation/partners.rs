@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 mod access;
+mod recovery;
 
 use crate::support::administered::make_token;
 use crate::support::eventually;

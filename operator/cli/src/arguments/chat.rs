@@ -52,6 +52,10 @@ pub struct ChatArguments {
     /// Chat as your address; PEER can then be a name that you have given with /name
     #[arg(long)]
     pub network: bool,
+    /// Chat as your address with only its recovery key, at a host that the saved key names; no account is
+    /// needed
+    #[arg(long, conflicts_with = "private")]
+    pub recover: bool,
     /// Chat with private contacts, which servers do not store; PEER is then a private invitation or a
     /// contact's name
     #[arg(long)]

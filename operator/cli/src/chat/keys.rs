@@ -5,9 +5,10 @@ use crate::arguments::LoginArguments;
 use crate::failure::{Failure, Outcome};
 use crate::terminal::{Terminal, sanitize};
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tim_catalogue::command_line;
 use tim_client::encryption::{Encryption, RecoveryKey, Status};
+use tim_client::recovery::SavedKey;
 use tim_local::file::{Readers, read_optional, write_atomically};
 
 /// The name in the account's list of devices.
@@ -41,12 +42,26 @@ pub(super) async fn require_key(
     stored: Option<RecoveryKey>,
     cause: &str,
 ) -> Outcome<RecoveryKey> {
-    if let Some(key) = stored {
-        return Ok(key);
+    match stored {
+        Some(key) => Ok(key),
+        None => Ok(prompt_for_key(terminal, cause).await?.key),
     }
+}
+
+pub(super) async fn prompt_for_key(terminal: &Terminal, cause: &str) -> Outcome<SavedKey> {
     let typed = password::prompt(terminal, &format!("Recovery key ({cause}):")).await?;
     let missing = || failure(format!("{cause}, and no recovery key was given")).remedy(KEY_REMEDY);
-    typed.ok_or_else(missing)?.trim().parse().map_err(failure)
+    typed.ok_or_else(missing)?.parse().map_err(failure)
+}
+
+/// Reads a key, with or without hosts, if its file exists.
+pub(super) fn read_key(path: &Path) -> Outcome<Option<SavedKey>> {
+    let Some(bytes) = read_optional(path).map_err(|error| Failure::unexpected(&error))? else {
+        return Ok(None);
+    };
+    let key = String::from_utf8_lossy(&bytes).parse();
+    key.map(Some)
+        .map_err(|error| failure(format!("{}: {error}", path.display())))
 }
 
 impl KeyFiles {
@@ -62,12 +77,7 @@ impl KeyFiles {
 
     /// Reads the recovery key, if its file exists.
     pub(super) fn recovery_key(&self) -> Outcome<Option<RecoveryKey>> {
-        let Some(bytes) = read_optional(&self.recovery).map_err(|error| Failure::unexpected(&error))? else {
-            return Ok(None);
-        };
-        let key = String::from_utf8_lossy(&bytes).trim().parse();
-        key.map(Some)
-            .map_err(|error| failure(format!("{}: {error}", self.recovery.display())))
+        Ok(read_key(&self.recovery)?.map(|saved| saved.key))
     }
 
     /// Creates the account's identity, or adds this device to it.

@@ -5,11 +5,13 @@ mod document;
 mod join;
 mod membership;
 mod owner;
+mod recovery;
 
 pub(super) use access::{AddressSession, open_address};
 pub use document::NetworkDocument;
 pub(super) use owner::Owner;
 use owner::set_up_device;
+pub(super) use recovery::recover;
 
 use super::keys::{self, KeyFiles};
 use super::opening::Purpose;

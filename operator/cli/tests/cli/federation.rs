@@ -247,6 +247,61 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
 
 #[test]
 #[ignore = "starts processes"]
+fn saved_key_alone_restores_the_chats_at_a_public_partner() {
+    ensure_node_program();
+    let place = Place::empty();
+    let port = tim_test_support::free_port().unwrap();
+    let beta = "  name: beta\nspec:\n";
+    let public = format!("{beta}  config:\n    inline:\n      security: {{profile: public}}\n");
+    let manifest = std::fs::read_to_string(EXAMPLE).unwrap().replace(beta, &public);
+    std::fs::write(place.folder.path().join("public.yaml"), manifest).unwrap();
+    run(&place, &format!("up public.yaml --detach --port {port}"), 0);
+    let [alice_address, bob_address] = ["alpha --as alice", "gamma --as bob"].map(|login| {
+        word_after(
+            &run(&place, &format!("network join --cluster {login}"), 0),
+            "Address ",
+        )
+    });
+    let bob = chat(&place, &format!("--cluster gamma --as bob {alice_address}"));
+    let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
+    alice.type_line("/name Bob");
+    alice.type_line("before the loss");
+    bob.await_output(": before the loss");
+    await_that("the standby has Alice's chats", || {
+        run(&place, "network find --cluster alpha --as alice -o json", 0)
+            .contains("\"standbyState\": \"active\"")
+    });
+    assert!(alice.finish().success(), "{}", alice.errors());
+    run(&place, "down alpha", 0);
+
+    let refusal = run(&place, "network join --cluster beta --as alice", 1);
+    assert!(refusal.contains("invitation"), "{refusal}");
+
+    let machine = Place::empty();
+    let saved = "alice.hosts.recovery";
+    std::fs::copy(place.folder.path().join(saved), machine.folder.path().join(saved)).unwrap();
+    let mut alice = chat(&machine, "--as alice --recover --device-file new.json Bob");
+    alice.type_line("/history");
+    alice.await_output("before the loss   (history)");
+    alice.type_line("with the key alone");
+    bob.await_output(": with the key alone");
+    assert!(alice.finish().success(), "{}", alice.errors());
+
+    run(
+        &place,
+        &format!("network join --cluster gamma {KEY} --device-file new.json --replace"),
+        0,
+    );
+    let saved = std::fs::read_to_string(place.folder.path().join(saved)).unwrap();
+    let new_home = saved.split_whitespace().nth(1).unwrap();
+    await_that("the old device names the new home", || {
+        let output = place.run(&["chat", "--cluster", "alpha", "--as", "alice", "--network"]);
+        String::from_utf8_lossy(&output.stderr).contains(new_home)
+    });
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer() {
     ensure_node_program();
     let place = Place::empty();

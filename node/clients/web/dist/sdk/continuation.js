@@ -1,1 +1,1 @@
-async function o(t,i,e){await t.encryption.enable({room:e});const a=await t.members(e),n=[],r=[];for(const{account:s,access:c}of await t.encryption.members(i))a.includes(s)||(c==="granted"?n:r).push(s);return{admitted:n,leftOut:r}}export{o as earlierMembers};
+async function m(t,i,n,a){await t.encryption.enable({room:n});const o=new Set([...await t.members(n),...a]),e=[],r=[];for(const{account:s,access:c}of await t.encryption.members(i))o.has(s)||(c==="granted"?e:r).push(s);return{admitted:e,leftOut:r}}export{m as earlierMembers};

@@ -59,13 +59,19 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     }
     let frame = frame.clone();
     let accounts = Arc::clone(&connection.edge.service.accounts);
+    let addresses = Arc::clone(&connection.edge.service.addresses);
     let from = connection.address;
     let kind = if auth.token.is_some() {
         "tokenLogin"
     } else {
         "login"
     };
-    let work = async move { Ok((login::log_in(&accounts, &auth, from).await?, auth)) };
+    let work = async move {
+        match login::log_in(&accounts, &auth, from).await {
+            Ok(logged_in) => Ok((logged_in, auth)),
+            Err(error) => Err(addresses.explain_refused_login(&auth, error).await),
+        }
+    };
     connection.wait(
         Priority::Login.scope(connection.edge.watch(kind, work)),
         move |connection, outcome| match outcome {

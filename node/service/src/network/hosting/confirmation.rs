@@ -19,6 +19,8 @@ pub struct CredentialKey {
     pub(super) bytes: [u8; 32],
     /// 0 if the home is older than 0.8.0.
     pub(super) version: i64,
+    /// It travels with the version, so that a delayed sync cannot undo a ban.
+    pub(super) allows_key_login: bool,
 }
 
 impl CredentialKey {
@@ -27,6 +29,7 @@ impl CredentialKey {
         Some(Self {
             bytes: request.credential_key[..].try_into().ok()?,
             version: request.key_version,
+            allows_key_login: request.allows_key_login,
         })
     }
 }
@@ -68,7 +71,10 @@ impl Addresses {
         };
         let account = [host.record.address.account()];
         let mut stamps = self.runtime.databases.security_stamps(&account).await?;
+        // After the stamp, which a ban raises last.
+        let allows_key_login = self.accounts.allows_key_login(host).await?;
         Ok(stamps.pop().flatten().map(|stamp| StandbyRequest {
+            allows_key_login,
             credential_key: standby_credentials::key(standby, stamp).to_vec().into(),
             is_deleted: false,
             key_version: stamp.as_millis(),
@@ -137,9 +143,13 @@ impl Addresses {
         };
         let address = host.record.address;
         let is_new = (guest.issuer, guest.credential_key) != (issuer, key.bytes);
+        let known = (
+            guest.confirmation.key_version,
+            guest.confirmation.allows_key_login,
+        );
         if is_new {
             self.log_out_address(&address).await?;
-        } else if guest.confirmation.key_version == key.version || !self.stores_confirmations() {
+        } else if known == (key.version, key.allows_key_login) || !self.stores_confirmations() {
             return Ok(());
         }
         self.change_guest(address, &|guest, _| {
@@ -147,6 +157,7 @@ impl Addresses {
                 guest.issuer = issuer;
                 guest.credential_key = key.bytes;
                 guest.confirmation.key_version = key.version;
+                guest.confirmation.allows_key_login = key.allows_key_login;
             }
             Vec::new()
         })

@@ -83,6 +83,7 @@ impl Addresses {
         databases.create_address_accounts(&[address]).await?;
         let mut confirmation = Confirmation {
             key_version: key.version,
+            allows_key_login: key.allows_key_login,
             epoch: databases.rewind_epoch(),
             ..Confirmation::default()
         };

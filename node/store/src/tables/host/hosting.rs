@@ -53,6 +53,8 @@ pub struct Guest {
 pub struct Confirmation {
     /// The version of the credential key, or 0 if the home sends none.
     pub key_version: i64,
+    /// Whether the home, as of that version, lets the address's recovery key log a device in.
+    pub allows_key_login: bool,
     /// When access stops unless the home confirms it again, in Unix milliseconds.
     pub deadline_ms: Option<i64>,
     /// This cluster's rewind epoch when it last compared the guest with its home, or found that to be down.

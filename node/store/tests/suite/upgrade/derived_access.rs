@@ -19,6 +19,7 @@ fn guest() -> Host {
         ending_since_ms: None,
         confirmation: Confirmation {
             key_version: 5,
+            allows_key_login: true,
             deadline_ms: Some(6),
             epoch: 7,
             forbids_erasure: true,

@@ -2,6 +2,7 @@
 
 use super::document::standby_note;
 use super::membership::Membership;
+use super::recovery::save_with_hosts;
 use super::{NetworkDocument, Owner, await_transfer, failed, failure, set_up_device};
 use crate::arguments::{Global, JoinArguments};
 use crate::chat::export::exported_identity;
@@ -77,7 +78,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     let (encryption, _) = owner
         .log_in_as_address(store, None, Confirm::ByApplication)
         .await?;
-    set_up_device(terminal, &files, (&encryption, is_shared), Some(key)).await?;
+    set_up_device(terminal, &files, (&encryption, is_shared), Some(key.clone())).await?;
     await_transfer(terminal, global, &mut owner, active).await?;
     owner.refresh().await?;
     if owner.network.standby.is_some() {
@@ -87,6 +88,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
         terminal.message(note);
     }
     Membership::forget_other_hosts(global, &owner.network)?;
+    save_with_hosts(terminal, &files, &key, &owner.network);
 
     let document = NetworkDocument::of(global, &owner.network);
     let text = if has_standby || mode == JoinMode::Only {

@@ -53,6 +53,12 @@ impl Membership {
         written.map(drop).map_err(|error| Failure::unexpected(&error))
     }
 
+    /// Returns the address that a login had when it was last recorded.
+    pub(super) fn address_of(place: &Place, login: &LoginArguments) -> Option<String> {
+        let json = std::fs::read(place.account_directory(&login.account).join(FILE)).ok()?;
+        Some(serde_json::from_slice::<Self>(&json).ok()?.address)
+    }
+
     /// Returns those of the local clusters and of other servers. Skips unreadable files, which the next login
     /// replaces.
     pub(super) fn all(global: &Global) -> Vec<Self> {

@@ -32,6 +32,8 @@ pub(in crate::chat) struct Owner {
     pub(super) network: Network,
     login: LoginArguments,
     password: Password,
+    /// The hosts of the address that the account has had on this cluster, if it has moved.
+    new_hosts: Option<String>,
 }
 
 /// The other host of an address.
@@ -97,15 +99,31 @@ impl Owner {
         purpose: Purpose<'_>,
     ) -> Outcome<Self> {
         let Login { client, password, .. } = opening::open(terminal, &place, &login.account, purpose).await?;
-        let owner = Self {
+        let mut owner = Self {
+            new_hosts: None,
             network: client.network().await.map_err(failure)?,
             login: login.clone(),
             place,
             client,
             password,
         };
-        owner.remember()?;
+        owner.new_hosts = owner.find_new_hosts().await;
+        // The note stays, so that the next command names them too.
+        if owner.new_hosts.is_none() {
+            owner.remember()?;
+        }
         Ok(owner)
+    }
+
+    async fn find_new_hosts(&self) -> Option<String> {
+        if self.network.address.is_some() {
+            return None;
+        }
+        let former = Membership::address_of(&self.place, &self.login)?;
+        let hosts = self.client.find_address(&former).await.ok()??.hosts;
+        let has_moved = hosts.iter().all(|host| host.id != self.network.cluster.id);
+        let names = Vec::from_iter(hosts.into_iter().map(|host| host.client_url.unwrap_or(host.id)));
+        has_moved.then(|| names.join(" and "))
     }
 
     /// Updates `network`. Logs in again if the session was evicted, as by a chat that fails over and requests
@@ -142,7 +160,11 @@ impl Owner {
         self.network
             .address
             .as_deref()
-            .ok_or_else(|| failure(Error::NotJoined))
+            .ok_or_else(|| match &self.new_hosts {
+                Some(hosts) => super::failed(format!("your address has moved to {hosts}"))
+                    .remedy("log in to your account there, or run tim chat --recover --url URL"),
+                None => failure(Error::NotJoined),
+            })
     }
 
     pub(in crate::chat) fn host_name(&self) -> String {

@@ -40,7 +40,11 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
         encryption,
         login: session,
         hosts,
-    } = network::open_address(terminal, global, login, Confirm::OnReceipt, false).await?;
+    } = if arguments.recover {
+        network::recover(terminal, global, login).await?
+    } else {
+        network::open_address(terminal, global, login, Confirm::OnReceipt, false).await?
+    };
 
     let mut peer_node = String::new();
     let mut peer_hosts = 0;

@@ -1,1 +1,0 @@
-async function o(t,i,e){await t.encryption.enable({room:e});let a=await t.members(e),n=[],r=[];for(let{account:s,access:c}of await t.encryption.members(i))a.includes(s)||(c==="granted"?n:r).push(s);return{admitted:n,leftOut:r}}export{o as earlierMembers};

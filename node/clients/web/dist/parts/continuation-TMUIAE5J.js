@@ -1,0 +1,1 @@
+async function m(t,i,n,a){await t.encryption.enable({room:n});let o=new Set([...await t.members(n),...a]),e=[],r=[];for(let{account:s,access:c}of await t.encryption.members(i))o.has(s)||(c==="granted"?e:r).push(s);return{admitted:e,leftOut:r}}export{m as earlierMembers};

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-URE37K3N.js";import"./chunk-MXGU4V23.js";import"./chunk-7SJZ3OIX.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
