@@ -42,7 +42,7 @@ pub(crate) async fn respond(edge: &Edge, frame: &ClientFrame, from: IpAddr) -> B
         .count(result.as_mut().is_err_and(Refusal::take_server_error));
     let error_type = result.as_ref().err().map(|refusal| refusal.error_type);
     metrics.request_answered(op, since, error_type, None);
-    result.unwrap_or_else(|refusal| refusal.response(id, encoding))
+    result.unwrap_or_else(|refusal| refusal.advised(&edge.runtime.config).response(id, encoding))
 }
 
 #[crate::boxed]

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tim_catalogue::{Cause, protocol};
+use tim_config::NodeConfig;
 use tim_core::conversation;
 use tim_node_runtime::metrics::Metrics;
 use tim_node_service::{Error, Limit, tim};
@@ -148,6 +149,14 @@ impl Refusal {
     /// Returns the wire code and the description on one line.
     pub(crate) fn text(&self) -> String {
         format!("{} {}", self.code.number(), self.info)
+    }
+
+    /// Replaces a remedy that the cluster's configuration forbids.
+    pub(crate) fn advised(mut self, config: &NodeConfig) -> Self {
+        if let Some(text) = tim::error_text_within(config.accounts.reach, self.error_type) {
+            self.info = text;
+        }
+        self
     }
 
     /// Names the operation within the command.

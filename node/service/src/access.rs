@@ -32,6 +32,7 @@ pub struct AccessControl {
     runtime: Arc<Runtime>,
     accounts: Arc<Accounts>,
     shared_rooms: reach::SharedRooms,
+    known_rooms: reach::KnownRooms,
 }
 
 impl AccessControl {
@@ -40,6 +41,7 @@ impl AccessControl {
             runtime: Arc::clone(runtime),
             accounts: Arc::clone(accounts),
             shared_rooms: reach::shared_rooms(),
+            known_rooms: reach::known_rooms(),
         }
     }
 

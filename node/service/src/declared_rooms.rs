@@ -10,6 +10,7 @@ use crate::names::{self, Change};
 use crate::service::Service;
 use crate::tenants::limits::require_listed;
 use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tim_catalogue::administration::{AGAINST_THE_RULES, NO_SUCH_ACCOUNT};
 use tim_core::conversation::{
@@ -19,7 +20,7 @@ use tim_core::conversation::{
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
-use tim_store::AccountPosition;
+use tim_store::{AccountPosition, AccountRow};
 use tim_wire::ErrorCode;
 
 /// The rooms that one step of a tenant's erasure deletes.
@@ -48,13 +49,14 @@ fn check_size(profile: &RoomProfile) -> Result<(), Error> {
 
 impl Service {
     /// Creates a private room or updates it. Fields that `profile` lacks stay as they are, and so do the
-    /// members without `members`.
+    /// members without `members`. An error identifies a member by its entry in `member_names`.
     #[crate::boxed]
     pub async fn declare_room(
         &self,
         declaration: &Declaration,
         profile: RoomProfile,
         mut members: Option<Vec<AccountId>>,
+        member_names: &BTreeMap<AccountId, String>,
     ) -> Result<DeclaredRoom, Error> {
         self.access.require_feature(Feature::DeclaredRooms)?;
         self.accounts.users.refuse_room_changes()?;
@@ -64,7 +66,7 @@ impl Service {
         if let Some(members) = &mut members {
             members.sort_unstable();
             members.dedup();
-            self.check_members(tenant, members).await?;
+            self.check_members(tenant, members, member_names).await?;
         }
 
         let (room, is_new) = self.ensure_declared(&id, declaration, &profile).await?;
@@ -142,7 +144,12 @@ impl Service {
 
     /// Fails unless the accounts fit into a room and exist in its tenant.
     #[crate::boxed]
-    async fn check_members(&self, tenant: &Tenant, members: &[AccountId]) -> Result<(), Error> {
+    async fn check_members(
+        &self,
+        tenant: &Tenant,
+        members: &[AccountId],
+        names: &BTreeMap<AccountId, String>,
+    ) -> Result<(), Error> {
         let count = members.len();
         let count_max = self.runtime.config.limits.room_members_max;
         if count > count_max as usize {
@@ -163,7 +170,23 @@ impl Service {
         if exist && own.len() == count {
             return Ok(());
         }
-        let detail = "a member has no account in the room's domain: declare it with PUT /accounts/name:NAME";
+        let own = BTreeSet::from_iter(own);
+        let rows = self.runtime.databases.find_accounts(members).await?;
+        let mut all = members.iter().zip(rows);
+        let unknown = all.find(|(member, row)| row.account().is_none() || !own.contains(*member));
+        // An ID may be another tenant's, so only a name shows whether its account was deleted.
+        let detail = match unknown.map(|(member, row)| (member, names.get(member), row)) {
+            Some((_, Some(name), AccountRow::Deleted)) => format!(
+                "members: the account {name:?} was deleted, and its name cannot be used again: leave it out"
+            ),
+            Some((_, Some(name), _)) => format!(
+                "members: {name:?} has no account in the room's domain: declare it with PUT /accounts/name:NAME"
+            ),
+            Some((member, None, _)) => format!(
+                "{member} has no account in the room's domain: declare the user, unless it was deleted"
+            ),
+            None => "a member has no account in the room's domain: leave it out".to_owned(),
+        };
         Err(Error::refused(ErrorCode::Account, &NO_SUCH_ACCOUNT, detail))
     }
 
@@ -195,7 +218,8 @@ impl Service {
         match (operation, account) {
             (RoomOperation::Pull, Some(account)) => {
                 difference.admit.push(account);
-                self.check_members(&declaration.tenant, &difference.admit).await?;
+                self.check_members(&declaration.tenant, &difference.admit, &BTreeMap::new())
+                    .await?;
             }
             (RoomOperation::Kick, Some(account)) => difference.dismiss.push(account),
             (RoomOperation::Cancel, _) if room.members == 0 => return self.delete_declared(&room.id).await,

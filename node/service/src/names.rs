@@ -57,6 +57,13 @@ pub fn room_id(runtime: &Runtime, name: &str, domain: &str) -> Result<RoomId, Er
     RoomId::new(runtime.ids.room_id(seed, domain)).map_err(|error| Error::Invalid(format!("room: {error}")))
 }
 
+/// Returns whether the requests to a tenant's endpoints carry names, or with `None` those to the cluster's.
+pub(crate) fn are_included(runtime: &Runtime, tenant: Option<&Tenant>) -> bool {
+    let config = &runtime.config;
+    let own = tenant.and_then(|tenant| config.tenants.find(tenant.as_str())?.webhooks.as_ref());
+    config.webhooks.include_names || own.is_some_and(|own| own.include_names)
+}
+
 /// The IDs in a JSON value.
 #[derive(Debug, Default)]
 struct Ids {

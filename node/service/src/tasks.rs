@@ -51,6 +51,9 @@ pub fn list() -> Vec<Task> {
         Task::periodic("lease release", "Ends the token leases of logged-out sessions")
             .only_if(|service| token_sessions::has_leases(&service.runtime))
             .runs(|service| token_sessions::release_leases(&service.accounts.token_sessions)),
+        Task::periodic("issuer key files", "Checks the key files of JWT issuers")
+            .only_if(|service| service.accounts.issuers.has_files())
+            .runs(|service| service.accounts.issuers.check_files(&service.runtime.health)),
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")
             .runs(|service| Arc::clone(service).measure_ceilings()),
         Task::periodic("offline sign-ons", "Checks offline users with their provider")

@@ -4,7 +4,7 @@
 mod errors;
 mod messages;
 
-pub use errors::{error_code, error_text};
+pub use errors::{error_code, error_text, error_text_within};
 pub use messages::{is_relayed, message_command, stored_message, system_message, system_operation};
 
 use crate::command::Command;
@@ -50,7 +50,7 @@ pub fn room(
     let is_valid = ids.is_valid(text) || ids.is_network_room(text);
     RoomId::new(text).ok().filter(|_| is_valid).ok_or_else(|| {
         error(format!(
-            "{field}: not a valid room ID for this cluster; use n from the response to command 41 with rtype 8"
+            "{field}: not a valid room ID for this cluster; use n from the response to command 41 with rtype 8, or an ID from the list of rooms"
         ))
     })
 }

@@ -79,6 +79,7 @@ mod administration {
     mod bots;
     mod bulk_import;
     mod declarations;
+    mod idempotency;
     mod reports;
     mod route_scope;
     mod send_hook;

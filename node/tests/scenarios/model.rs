@@ -49,7 +49,7 @@ mod withdrawals;
 
 use action::{Policy, Step};
 use checker::Violation;
-use coverage::{CLUSTER_SEEDS, CUT_SEEDS, LINKED_SEEDS};
+use coverage::{ASSIGNED_SEEDS, CLUSTER_SEEDS, CUT_SEEDS, LINKED_SEEDS};
 use std::ops::Range;
 use subject::{Subject, Topology};
 
@@ -109,7 +109,7 @@ async fn check_seeds(mode: Mode, seeds: Vec<u64>) {
         _ => Policy::of(seed),
     };
     let mut failures = Vec::new();
-    for policy in [Policy::Plain, Policy::Strict, Policy::Tight] {
+    for policy in [Policy::Plain, Policy::Strict, Policy::Tight, Policy::Assigned] {
         let seeds = Vec::from_iter(seeds.iter().copied().filter(|seed| policy_of(*seed) == policy));
         if !seeds.is_empty() {
             failures.extend(Box::pin(first_failure(mode, policy, seeds)).await);
@@ -154,9 +154,18 @@ async fn generated_histories_agree_with_the_model() {
 }
 
 #[tim_macros::scenario]
+async fn history_with_assigned_reach_agrees_with_the_model() {
+    check_seeds(Mode::Cluster, seeds_or(&ASSIGNED_SEEDS[..1])).await;
+}
+
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn histories_of_the_other_seeds_agree_with_the_model() {
-    check_seeds(Mode::Cluster, CLUSTER_SEEDS[QUICK_SEEDS..].to_vec()).await;
+    check_seeds(
+        Mode::Cluster,
+        [&CLUSTER_SEEDS[QUICK_SEEDS..], &ASSIGNED_SEEDS[1..]].concat(),
+    )
+    .await;
 }
 
 #[tim_macros::scenario]

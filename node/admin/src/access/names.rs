@@ -8,6 +8,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
@@ -37,7 +38,11 @@ pub(crate) struct Names {
     /// The query parameter `domain`.
     domain: Option<String>,
     wanted: NamesWanted,
+    in_body: Arc<OnceLock<AccountNames>>,
 }
+
+/// The names that a request has used for accounts.
+pub(crate) type AccountNames = BTreeMap<AccountId, String>;
 
 /// A text that begins with the prefix, and the field that holds it.
 struct Place<'a> {
@@ -79,6 +84,7 @@ impl Names {
             tenant: tenant.cloned(),
             domain: param(DOMAIN).cloned(),
             wanted: parts.extensions.get().cloned().unwrap_or_default(),
+            in_body: Arc::default(),
         };
         match param(WANTS_NAMES).map(String::as_str) {
             Some("true") => names.add_to_response(),
@@ -140,13 +146,20 @@ impl Names {
                 }
             }
         }
-        self.resolve(places, domain.as_deref().or(self.domain.as_deref()))
-            .await
+        let domain = domain.as_deref().or(self.domain.as_deref());
+        let accounts = self.resolve(places, domain).await?;
+        self.in_body.get_or_init(|| accounts);
+        Ok(())
     }
 
-    async fn resolve(&self, places: Vec<Place<'_>>, domain: Option<&str>) -> Result<(), Problem> {
+    /// Returns the names that [`Self::resolve_body`] has replaced.
+    pub(crate) fn of_body(&self) -> AccountNames {
+        self.in_body.get().cloned().unwrap_or_default()
+    }
+
+    async fn resolve(&self, places: Vec<Place<'_>>, domain: Option<&str>) -> Result<AccountNames, Problem> {
         if places.is_empty() {
-            return Ok(());
+            return Ok(AccountNames::new());
         }
         self.add_to_response();
         let domain = match (&self.tenant, domain) {
@@ -178,7 +191,7 @@ impl Names {
     }
 
     /// A name without an account gets its ID too, so that the handler treats it like an unknown ID.
-    async fn resolve_accounts(&self, places: Vec<Place<'_>>, domain: &str) -> Result<(), Problem> {
+    async fn resolve_accounts(&self, places: Vec<Place<'_>>, domain: &str) -> Result<AccountNames, Problem> {
         let service = &self.service;
         let mut names = Vec::with_capacity(places.len());
         for place in &places {
@@ -188,6 +201,7 @@ impl Names {
         let rows = service.runtime.databases.find_accounts(&ids).await;
         let rows = rows.map_err(Problem::database)?;
         let literals = self.existing_literals(&places).await?;
+        let mut replaced = AccountNames::new();
         for ((place, name), row) in places.into_iter().zip(names).zip(rows) {
             let is_literal = literals
                 .iter()
@@ -201,10 +215,13 @@ impl Names {
                     return Err(Problem::field(place.field, observed));
                 }
                 Some(account) if !name.matches(account) => return Err(Problem::no_such_account()),
-                _ => *place.text = name.id.to_string(),
+                _ => {
+                    let given = std::mem::replace(place.text, name.id.to_string());
+                    replaced.insert(name.id, given);
+                }
             }
         }
-        Ok(())
+        Ok(replaced)
     }
 
     /// With `accounts.ids = "names"`, an ID can begin with the prefix. Returns those that have an account.

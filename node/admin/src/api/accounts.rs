@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
-use super::idempotency::IdempotencyKey;
+use super::idempotency::{IdempotencyKey, Replay};
 use super::lists::{self, AccountPage, NameOrPage};
 use crate::access::{Actor, Admin, Caller, Operate, Read};
 use crate::operations;
@@ -115,7 +115,7 @@ pub(super) struct Profile {
 }
 
 /// A login token for one session.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LoginToken {
     /// Token for tim 2.1 clients.
@@ -322,19 +322,23 @@ pub(super) async fn change_profile(
 
 /// Creates a login token for one session of an account, valid on any node.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts",
-    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID."), IdempotencyKey),
     responses((status = 201, description = "The token. It cannot be retrieved later.", body = LoginToken), OrProblem))]
 pub(super) async fn make_token(
     caller: Caller<Admin>,
     Path(account): Path<String>,
+    replay: Replay,
 ) -> Result<(StatusCode, Json<LoginToken>), Problem> {
     let account = operations::account("account", &account)?;
-    let work = operations::make_token(Arc::clone(&caller.service), account.clone().into(), None);
-    let (token, expires_unix_millis) = caller.change("make_login_token", Some(&account), work).await?;
-    let made = LoginToken {
-        token: token.text(),
-        number: token.number(),
-        expires_unix_millis,
-    };
+    let making = operations::make_token(Arc::clone(&caller.service), account.clone().into(), None);
+    let work = replay.once(&caller.service, async move {
+        let (token, expires_unix_millis) = making.await?;
+        Ok(LoginToken {
+            token: token.text(),
+            number: token.number(),
+            expires_unix_millis,
+        })
+    });
+    let made = caller.change("make_login_token", Some(&account), work).await?;
     Ok((StatusCode::CREATED, Json(made)))
 }

@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Integer, Path};
+use super::idempotency::{IdempotencyKey, Replayable};
 use crate::access::{Actor, Admin, Caller, Concerned, Read};
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
@@ -95,7 +96,7 @@ pub(super) struct SentUpload {
 }
 
 /// A file, and temporary access to its content.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Attachment {
     /// Attachment ID.
@@ -176,11 +177,11 @@ pub(super) async fn usage(
 ///
 /// The account's quota applies. `PUT` the content to the returned path, then send its message.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments",
-    operation_id = "beginUpload", params(("account" = String, Path, description = "Account ID of the sender.")),
+    operation_id = "beginUpload", params(("account" = String, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewUpload, responses((status = 201, description = "The reserved attachment.", body = Attachment), OrProblem))]
 pub(super) async fn begin_upload(
     actor: Actor,
-    Body(given): Body<NewUpload>,
+    Replayable(replay, given): Replayable<NewUpload>,
 ) -> Result<(StatusCode, Json<Attachment>), Problem> {
     let caller = actor.caller;
     let sender = actor.principal;
@@ -189,12 +190,12 @@ pub(super) async fn begin_upload(
     let work = async move {
         service.accounts.require(&sender.account).await?;
         let media_type = given.media_type.unwrap_or_default();
-        Ok(service
-            .begin_upload(&sender, &chat, &given.name, &media_type, given.size)
-            .await?)
+        let upload = service.begin_upload(&sender, &chat, &given.name, &media_type, given.size);
+        Ok(Attachment::from(upload.await?))
     };
+    let work = replay.once(&caller.service, work);
     let attachment = caller.change("begin_upload", concerned, work).await?;
-    Ok((StatusCode::CREATED, Json(attachment.into())))
+    Ok((StatusCode::CREATED, Json(attachment)))
 }
 
 /// Copies a message's attachment into a completed upload, to forward it.
@@ -202,12 +203,12 @@ pub(super) async fn begin_upload(
 /// The account must be allowed to read the message and to send to the target, and its quota applies. Send the
 /// upload's message next.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/attachment-copies", tag = "attachments",
-    operation_id = "copyAttachment", params(("account" = String, Path, description = "Account ID of the sender.")),
+    operation_id = "copyAttachment", params(("account" = String, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewCopy, responses((status = 201, description = "The completed upload.", body = Attachment), OrProblem))]
 pub(super) async fn copy(
     caller: Caller<Admin>,
     Path(account): Path<String>,
-    Body(given): Body<NewCopy>,
+    Replayable(replay, given): Replayable<NewCopy>,
 ) -> Result<(StatusCode, Json<Attachment>), Problem> {
     let service = Arc::clone(&caller.service);
     let sender = rooms::actor("account", &account, None)?;
@@ -219,10 +220,12 @@ pub(super) async fn copy(
     let mid = operations::message_number(&given.number.0.to_string())?;
     let work = async move {
         service.accounts.require(&sender.account).await?;
-        Ok(service.copy_attachment(&sender, (&source, mid), &chat).await?)
+        let copy = service.copy_attachment(&sender, (&source, mid), &chat);
+        Ok(Attachment::from(copy.await?))
     };
+    let work = replay.once(&caller.service, work);
     let attachment = caller.change("copy_attachment", concerned, work).await?;
-    Ok((StatusCode::CREATED, Json(attachment.into())))
+    Ok((StatusCode::CREATED, Json(attachment)))
 }
 
 /// Sends a completed upload as a message from its account.

@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
+use super::idempotency::{IdempotencyKey, Replayable};
 use crate::access::{Admin, Caller};
 use crate::operations;
 use crate::problem::Problem;
@@ -32,7 +33,7 @@ pub(super) struct NewBot {
 }
 
 /// A bot account and its secrets, which cannot be read again.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct CreatedBot {
     /// Account ID.
@@ -72,7 +73,7 @@ pub(super) struct NewBotCredential {
 }
 
 /// A bot's credential.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct BotCredential {
     /// The bearer token. It cannot be read again.
@@ -83,13 +84,13 @@ pub(super) struct BotCredential {
 
 /// Creates a bot account with a credential, and optionally a webhook.
 ///
-/// A refused request creates nothing. If a database fails after the account was created, issue a credential
-/// and set the webhook separately.
-#[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", operation_id = "createBot",
+/// A refused request creates nothing. If a database fails after the account was created, a repeat with the
+/// same `Idempotency-Key` completes the bot.
+#[utoipa::path(post, path = "/api/v1/bots", tag = "accounts", operation_id = "createBot", params(IdempotencyKey),
     request_body = NewBot, responses((status = 201, description = "The bot.", body = CreatedBot), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Admin>,
-    Body(given): Body<NewBot>,
+    Replayable(replay, given): Replayable<NewBot>,
 ) -> Result<(StatusCode, Json<CreatedBot>), Problem> {
     if let Some(url) = &given.webhook_url {
         check_url("webhookUrl", url)?;
@@ -98,7 +99,7 @@ pub(super) async fn create(
     let id = operations::id_of(&service, &given.name, given.domain.as_deref());
     // A name without an ID is refused by the creation.
     let wanted = id.clone().zip(given.webhook_url);
-    let work = async move {
+    let work = replay.resume(&caller.service, move |begun_ms| async move {
         let tenant = Tenant::new(given.domain.as_deref().unwrap_or_default());
         let webhook = match wanted {
             Some((bot, url)) => Some(service.admit_bot_webhook(&bot, &tenant, url).await?),
@@ -111,7 +112,7 @@ pub(super) async fn create(
         };
         let (account, issued) = service
             .accounts
-            .create_bot(given.name, given.domain, &profile)
+            .create_bot(given.name, given.domain, &profile, begun_ms)
             .await?;
         let webhook_secret = match webhook {
             Some(webhook) => Some(service.store_bot_webhook(&account, webhook).await?),
@@ -123,7 +124,7 @@ pub(super) async fn create(
             expires_unix_millis: issued.expires_ms,
             webhook_secret,
         })
-    };
+    });
     let created = caller.change("create_bot", id.as_ref(), work).await?;
     Ok((StatusCode::CREATED, Json(created)))
 }
@@ -167,12 +168,12 @@ pub(super) async fn remove_webhook(
 /// ordinary user. That of a bot account also has the role `botAccount`, and logs in. To revoke it, remove its
 /// device.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts",
-    operation_id = "issueBotCredential", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "issueBotCredential", params(("account" = String, Path, description = "Account ID."), IdempotencyKey),
     request_body = NewBotCredential, responses((status = 201, description = "The credential.", body = BotCredential), OrProblem))]
 pub(super) async fn issue(
     caller: Caller<Admin>,
     Path(account): Path<String>,
-    Body(given): Body<NewBotCredential>,
+    Replayable(replay, given): Replayable<NewBotCredential>,
 ) -> Result<(StatusCode, Json<BotCredential>), Problem> {
     let account = operations::account("account", &account)?;
     let service = Arc::clone(&caller.service);
@@ -184,12 +185,13 @@ pub(super) async fn issue(
                 .accounts
                 .credentials
                 .issue_bot_credential(&owner, given.domain, &given.device, seconds);
-        Ok(issued.await?)
+        let issued = issued.await?;
+        Ok(BotCredential {
+            token: issued.token,
+            expires_unix_millis: issued.expires_ms,
+        })
     };
-    let issued = caller.change("issue_bot_credential", &account, work).await?;
-    let credential = BotCredential {
-        token: issued.token,
-        expires_unix_millis: issued.expires_ms,
-    };
+    let work = replay.once(&caller.service, work);
+    let credential = caller.change("issue_bot_credential", &account, work).await?;
     Ok((StatusCode::CREATED, Json(credential)))
 }

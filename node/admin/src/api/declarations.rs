@@ -6,8 +6,8 @@ use super::body::{self, Body, Params, Path};
 use crate::access::{Admin, Caller, Concerned, names};
 use crate::operations;
 use crate::problem::Problem;
-use axum::Json;
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -222,6 +222,7 @@ pub(super) async fn room(
     caller: Caller<Admin>,
     Path(room): Path<String>,
     Params(namespace): Params<Namespace>,
+    Extension(used_names): Extension<names::Names>,
     Body(given): Body<RoomDeclaration>,
 ) -> Result<(StatusCode, Json<DeclaredRoom>), Problem> {
     let service = Arc::clone(&caller.service);
@@ -247,7 +248,12 @@ pub(super) async fn room(
     };
     let id = tim_node_service::names::room_id(&service.runtime, &name, declaration.tenant.as_str())?;
     let concerned = Concerned::from(members.as_deref().unwrap_or_default()).room(id.as_str());
-    let work = async move { Ok(service.declare_room(&declaration, profile, members).await?) };
+    let work = async move {
+        let member_names = used_names.of_body();
+        Ok(service
+            .declare_room(&declaration, profile, members, &member_names)
+            .await?)
+    };
     let declared = caller.make("declare_room", concerned, work, |concerned, declared| {
         let removed = declared.members.dismiss.iter();
         removed.fold(concerned, |all, account| all.account(account.as_str()))

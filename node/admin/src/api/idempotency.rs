@@ -1,9 +1,15 @@
-//! The header `Idempotency-Key`. The key derives the ID of what a request creates, so no response is stored,
-//! and a key never expires.
+//! The header `Idempotency-Key`. Where it can derive the ID of what a request creates, no response is stored,
+//! and a key never expires. The other routes use a [`Replay`].
+
+pub(crate) mod record;
+mod replay;
+
+pub(super) use replay::{Replay, Replayable};
 
 use crate::access::AdminState;
 use crate::problem::Problem;
 use axum::extract::FromRequestParts;
+use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use sha2::{Digest as _, Sha256};
 use utoipa::IntoParams;
@@ -15,6 +21,7 @@ const HEADER: &str = "Idempotency-Key";
 #[into_params(parameter_in = Header, names("Idempotency-Key"))]
 pub(super) struct IdempotencyKey(
     /// Any text. A later request with the same key creates nothing, and returns what the first has created.
+    #[param(min_length = 1, nullable = false)]
     pub(super) Option<String>,
 );
 
@@ -22,7 +29,13 @@ impl FromRequestParts<AdminState> for IdempotencyKey {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
-        let Some(value) = parts.headers.get(HEADER) else {
+        Self::of(&parts.headers)
+    }
+}
+
+impl IdempotencyKey {
+    fn of(headers: &HeaderMap) -> Result<Self, Problem> {
+        let Some(value) = headers.get(HEADER) else {
             return Ok(Self(None));
         };
         match std::str::from_utf8(value.as_bytes()) {
@@ -30,9 +43,7 @@ impl FromRequestParts<AdminState> for IdempotencyKey {
             _ => Err(Problem::field(HEADER, "must be a UTF-8 text that is not empty")),
         }
     }
-}
 
-impl IdempotencyKey {
     /// Returns the `id` of a message that has none of its own. It is positive.
     pub(super) fn message_id(&self) -> Option<i64> {
         let digest = Sha256::digest(self.0.as_ref()?);

@@ -1,7 +1,8 @@
 //! Invitation codes, with which clients register.
 
 use super::OrProblem;
-use super::body::{Body, Domain, Path};
+use super::body::{Domain, Path};
+use super::idempotency::{IdempotencyKey, Replayable};
 use crate::access::{Admin, Caller, Concerned, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
@@ -29,7 +30,7 @@ pub(super) struct NewInvitationCode {
 }
 
 /// An invitation code.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct InvitationCode {
     /// Identifies the code, and admits no account.
@@ -87,11 +88,11 @@ fn concerning(tenant: Option<&Tenant>) -> Concerned {
 ///
 /// Only its hash is stored, so it cannot be read again.
 #[utoipa::path(post, path = "/api/v1/invitation-codes", tag = "accounts",
-    operation_id = "createInvitationCode", request_body = NewInvitationCode,
+    operation_id = "createInvitationCode", request_body = NewInvitationCode, params(IdempotencyKey),
     responses((status = 201, description = "The code.", body = InvitationCode), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Admin>,
-    Body(given): Body<NewInvitationCode>,
+    Replayable(replay, given): Replayable<NewInvitationCode>,
 ) -> Result<(StatusCode, Json<InvitationCode>), Problem> {
     let service = Arc::clone(&caller.service);
     let uses = given.uses.unwrap_or(1);
@@ -100,16 +101,17 @@ pub(super) async fn create(
     let tenant = given.domain.as_deref().map(Tenant::new);
     let concerned = concerning(tenant.as_ref());
     let work = async move {
-        Ok(service
+        let (text, code) = service
             .accounts
             .create_invitation_code(tenant.as_ref(), uses, seconds, note)
-            .await?)
+            .await?;
+        Ok(InvitationCode {
+            code: Some(text),
+            ..InvitationCode::from(code)
+        })
     };
-    let (text, code) = caller.change("create_invitation_code", concerned, work).await?;
-    let created = InvitationCode {
-        code: Some(text),
-        ..InvitationCode::from(code)
-    };
+    let work = replay.once(&caller.service, work);
+    let created = caller.change("create_invitation_code", concerned, work).await?;
     Ok((StatusCode::CREATED, Json(created)))
 }
 

@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
+use super::idempotency::{IdempotencyKey, Replayable};
 use super::rooms::{Accounts, accounts};
 use crate::access::{Actor, Caller, Concerned, Operate, Read};
 use crate::operations::rooms;
@@ -26,7 +27,7 @@ pub(super) struct NewLink {
 }
 
 /// An invitation link.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Link {
     /// Admits any account that presents it.
@@ -106,12 +107,12 @@ pub(super) async fn decline(
 ///
 /// A private room needs the `admin` role.
 #[utoipa::path(post, path = "/api/v1/rooms/{room}/links", tag = "rooms",
-    operation_id = "createLink", params(("room" = String, Path, description = "Room ID.")),
+    operation_id = "createLink", params(("room" = String, Path, description = "Room ID."), IdempotencyKey),
     request_body = NewLink, responses((status = 201, description = "The link.", body = Link), OrProblem))]
 pub(super) async fn create_link(
     caller: Caller<Operate>,
     Path(room): Path<String>,
-    Body(given): Body<NewLink>,
+    Replayable(replay, given): Replayable<NewLink>,
 ) -> Result<(StatusCode, Json<Link>), Problem> {
     let service = Arc::clone(&caller.service);
     let room = rooms::room_id(&service, "room", &room)?;
@@ -124,15 +125,16 @@ pub(super) async fn create_link(
     let is_private = found?.private;
     caller.require_admin_if(is_private, "create a link to a private room")?;
     let concerned = Concerned::from(&actor.account).room(room.as_str());
-    let work = async move { Ok(service.create_link(&actor, &room, given.seconds).await?) };
-    let (token, expires_unix_millis) = caller.change("create_link", concerned, work).await?;
-    Ok((
-        StatusCode::CREATED,
-        Json(Link {
+    let work = async move {
+        let (token, expires_unix_millis) = service.create_link(&actor, &room, given.seconds).await?;
+        Ok(Link {
             token,
             expires_unix_millis,
-        }),
-    ))
+        })
+    };
+    let work = replay.once(&caller.service, work);
+    let link = caller.change("create_link", concerned, work).await?;
+    Ok((StatusCode::CREATED, Json(link)))
 }
 
 /// Invalidates all links to a room.

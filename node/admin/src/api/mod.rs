@@ -31,7 +31,7 @@ mod federation;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
-mod idempotency;
+pub(crate) mod idempotency;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod identities;
 pub(crate) mod import;

@@ -131,7 +131,6 @@ pub(super) enum ReportOutcome {
 /// A decision about a report.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct ReportDecision {
-    /// `actioned` or `dismissed`.
     #[schema(inline)]
     outcome: ReportOutcome,
     /// A note for other administrators, at most 2,000 bytes.
@@ -142,7 +141,6 @@ pub(super) struct ReportDecision {
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ReportResolution {
-    /// `actioned` or `dismissed`.
     #[schema(inline)]
     outcome: ReportOutcome,
     /// The administrator's note.

@@ -45,6 +45,7 @@ impl<N, M, A: Requires<N>> Requires<N> for (M, A) {}
 impl<N, M, A: Requires<N>, B> Requires<N> for (M, A, B) {}
 impl<N, M, A: Requires<N>, B, C> Requires<N> for (M, A, B, C) {}
 impl<N, M, A: Requires<N>, B, C, D> Requires<N> for (M, A, B, C, D) {}
+impl<N, M, A: Requires<N>, B, C, D, E> Requires<N> for (M, A, B, C, D, E) {}
 
 impl Route {
     /// `P` is the type that `utoipa::path` generates for the handler.

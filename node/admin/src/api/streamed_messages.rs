@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Integer, Params};
+use super::idempotency::IdempotencyKey;
 use super::send::References;
 use crate::access::{Actor, Concerned};
 use crate::operations::{self, rooms};
@@ -39,7 +40,7 @@ pub(super) struct StreamTarget {
     /// Room ID.
     room: Option<String>,
     /// The message's `id`, a non-zero 64-bit integer. A repeat with the same ID and text is stored once.
-    /// Default: a random ID.
+    /// Default: an ID that derives from `Idempotency-Key`, or else a random one.
     id: Option<String>,
     /// The message's `extend`, as a JSON object of strings.
     extend: Option<String>,
@@ -74,14 +75,16 @@ pub(super) struct StoredStream {
 }
 
 impl StreamTarget {
-    fn start(self, service: &Service) -> Result<Start, Problem> {
+    fn start(self, service: &Service, key: &IdempotencyKey) -> Result<Start, Problem> {
         let chat = match (self.peer, self.room) {
             (Some(peer), None) => Chat::Peer(operations::account("peer", &peer)?),
             (None, Some(room)) => Chat::Room(rooms::room_id(service, "room", &room)?),
             _ => return Err(Problem::field("peer", "exactly one of peer and room is required")),
         };
         let id = match self.id.map(|id| id.parse::<i64>()) {
-            None => random::message_key().wire_id(),
+            None => key
+                .message_id()
+                .unwrap_or_else(|| random::message_key().wire_id()),
             Some(Ok(id)) if id != 0 => id,
             Some(_) => return Err(Problem::field("id", "must be a non-zero 64-bit integer")),
         };
@@ -148,12 +151,13 @@ impl Drop for Upload {
 /// sent at once: 409 with `TIM-P180`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/streamed-messages", tag = "messages",
     operation_id = "streamMessage",
-    params(("account" = String, Path, description = "Account ID of the author."), StreamTarget),
+    params(("account" = String, Path, description = "Account ID of the author."), StreamTarget, IdempotencyKey),
     request_body(content = String, content_type = "text/plain", description = "The text in UTF-8."),
     responses((status = 200, description = "The complete message was stored.", body = StreamedMessage), OrProblem))]
 pub(super) async fn write(
     actor: Result<Actor, Problem>,
     target: Result<Params<StreamTarget>, Problem>,
+    key: Result<IdempotencyKey, Problem>,
     body: Body,
 ) -> Result<Json<StreamedMessage>, Problem> {
     let upload = Upload(Some(body.into_data_stream()), LINGER);
@@ -162,7 +166,7 @@ pub(super) async fn write(
     } = actor?;
     let Params(target) = target?;
     let service = Arc::clone(&caller.service);
-    let start = target.start(&caller.service)?;
+    let start = target.start(&caller.service, &key?)?;
     let id = start.id.to_string();
     let concerned = Concerned::from(&principal.account);
     let concerned = match &start.chat {

@@ -33,7 +33,7 @@ pub(super) struct ExportQuery {
     /// `next` of the previous page.
     after: Option<String>,
     /// The version of the format, the same for all pages. 3 adds unread messages, mutes, hidden history and
-    /// sign-on identities. Default: 2.
+    /// sign-on identities, and 4 the names of declared accounts and rooms. Default: 2.
     version: Option<u64>,
 }
 
@@ -45,7 +45,7 @@ pub(super) struct FileQuery {
     account: Option<String>,
     /// The record's `to`.
     peer: Option<String>,
-    /// The record's `room`, if it has no `to`.
+    /// The record's `room`, if it has no `to`. Write a name as `name:NAME`, and add the parameter `domain`.
     room: Option<String>,
     /// The record's `id`.
     number: u64,

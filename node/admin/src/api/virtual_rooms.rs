@@ -1,7 +1,8 @@
 //! Virtual rooms of accounts.
 
 use super::OrProblem;
-use super::body::{Body, Params, Path};
+use super::body::{Params, Path};
+use super::idempotency::{IdempotencyKey, Replayable};
 use crate::access::{Caller, Concerned, Operate};
 use crate::operations;
 use crate::problem::Problem;
@@ -30,14 +31,15 @@ pub(super) struct VirtualRoom {
 /// Creates a virtual room for an account. It expires when nothing is published to it for
 /// `sessions.virtual_room_idle_seconds`.
 #[utoipa::path(post, path = "/api/v1/virtual-rooms", tag = "virtual rooms",
-    operation_id = "createVirtualRoom", request_body = Owner,
+    operation_id = "createVirtualRoom", request_body = Owner, params(IdempotencyKey),
     responses((status = 201, description = "The ID of the new room.", body = VirtualRoom), OrProblem))]
 pub(super) async fn create(
     caller: Caller<Operate>,
-    Body(given): Body<Owner>,
+    Replayable(replay, given): Replayable<Owner>,
 ) -> Result<(StatusCode, Json<VirtualRoom>), Problem> {
     let owner = operations::account("owner", &given.owner)?;
     let work = operations::create_virtual_room(Arc::clone(&caller.service), owner.clone());
+    let work = replay.once(&caller.service, work);
     let made = caller.make("create_virtual_room", &owner, work, |concerned, room| {
         concerned.room(room)
     });

@@ -354,4 +354,10 @@ pub struct Profile {
     /// Whether the account has been deleted.
     #[cfg_attr(feature = "uniffi", uniffi(default = false))]
     pub is_deleted: bool,
+    /// The person's handle at a sign-on provider, which tells equal names apart. It may be empty.
+    #[cfg_attr(feature = "uniffi", uniffi(default = ""))]
+    pub handle: String,
+    /// Whether a sign-on provider has refused the person, such as one who has left the company.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_deactivated: bool,
 }

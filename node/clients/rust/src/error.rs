@@ -1,6 +1,6 @@
 //! The client's errors, and whether to retry after each.
 
-use tim_wire::{ErrorCode, TimAck, TimError};
+use tim_wire::{Command, ErrorCode, TimAck, TimError};
 
 use crate::Address;
 
@@ -29,7 +29,12 @@ pub struct Rejection {
 
 impl Rejection {
     pub(crate) fn of(ack: &TimAck) -> Self {
-        Self::of_error(ack.error.clone().unwrap_or_default())
+        let mut rejection = Self::of_error(ack.error.clone().unwrap_or_default());
+        // Servers send only upstream tim's text for these.
+        if ack.tim_type == Command::Auth.tim_type() && rejection.info == ErrorCode::PermissionDenied.info() {
+            rejection.info += ": the name or password is wrong";
+        }
+        rejection
     }
 
     pub(crate) fn of_error(error: TimError) -> Self {

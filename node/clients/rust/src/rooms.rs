@@ -182,6 +182,15 @@ impl Client {
         .await
     }
 
+    /// Like [`Self::request_room_info`], for the room that the application's backend has declared as `name`.
+    /// The response has its ID and details if this account is a member, and is otherwise empty.
+    ///
+    /// # Errors
+    /// There is no connection.
+    pub async fn request_room_by_name(&self, name: &str) -> Result<(), SendError> {
+        self.request_room_info(&[&format!("name:{name}")]).await
+    }
+
     /// Updates the given fields of a room's details, and leaves the others unchanged. The founder may also
     /// set the managers and transfer ownership.
     ///

@@ -1,4 +1,4 @@
-import type { Payload } from "./wire.ts";
+import type { Command, Payload } from "./wire.ts";
 
 /** Common values of `TimError.code`. docs/reference/errors.md lists all of them. */
 export const Code = {
@@ -80,5 +80,12 @@ export const streamStopped = (account: string) =>
     account,
   });
 
-export const rejection = ({ error }: Payload) =>
-  new TimError("rejected", error?.info ?? "the server rejected the request", { code: error?.code });
+/** Importing the value would make a cycle. */
+const LOGIN: typeof Command.Login = 16;
+
+export function rejection({ error, timType }: Payload): TimError {
+  let text = error?.info ?? "the server rejected the request";
+  // Servers send only upstream tim's text for these.
+  if (timType === LOGIN && text === "permission denied") text += ": the name or password is wrong";
+  return new TimError("rejected", text, { code: error?.code });
+}

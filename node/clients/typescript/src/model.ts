@@ -156,6 +156,10 @@ export interface Profile {
   readonly bot?: boolean;
   /** Set if the account has been deleted. Its messages may remain. It needs the option `extensions`. */
   readonly deleted?: boolean;
+  /** The person's handle at a sign-on provider, which tells equal names apart. */
+  readonly handle?: string;
+  /** Set if a sign-on provider has refused the person, such as one who has left the company. */
+  readonly deactivated?: boolean;
   /** Since 0.7.0, only the server sets `tim.handle`, `tim.nameLocked` and `tim.deactivated`. */
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
@@ -247,6 +251,8 @@ const Key = {
   Forwarded: "tim.forwarded",
   Bot: "tim.bot",
   Deleted: "tim.deleted",
+  Handle: "tim.handle",
+  Deactivated: "tim.deactivated",
   Incomplete: "tim.incomplete",
 } as const;
 const EVERYONE = "*";
@@ -360,6 +366,8 @@ export const toProfile = (wire: Profile): Profile => ({
   ...wire,
   ...(wire.extend?.[Key.Bot] === "1" && { bot: true }),
   ...(wire.extend?.[Key.Deleted] === "1" && { deleted: true }),
+  ...(wire.extend?.[Key.Handle] && { handle: wire.extend[Key.Handle] }),
+  ...(wire.extend?.[Key.Deactivated] && { deactivated: true }),
 });
 
 export function toEdit(message: Message): Edit {

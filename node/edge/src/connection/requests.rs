@@ -111,6 +111,7 @@ impl Refusal {
         if self.take_server_error() {
             connection.edge.runtime.metrics.requests.count_failure();
         }
-        connection.acknowledge(&self.in_frame(connection.frame_number, tim_type).ack(tim_type));
+        let advised = self.advised(&connection.edge.runtime.config);
+        connection.acknowledge(&advised.in_frame(connection.frame_number, tim_type).ack(tim_type));
     }
 }

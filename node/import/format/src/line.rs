@@ -10,10 +10,10 @@ use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 
-use crate::record::{Message, ReadPosition, Record};
+use crate::record::{Id, Message, ReadPosition, Record, Room};
 
 /// The newest version of the format, which a header line may name. Each version only adds fields.
-pub const VERSION: u64 = 3;
+pub const VERSION: u64 = 4;
 /// The longest line, and the largest batch. The largest message fits as base64.
 pub const LINE_BYTES_MAX: usize = 12 << 20;
 /// An error can quote the input, so it is cut to this length.
@@ -125,6 +125,14 @@ fn addressed(message: Box<Message>) -> Result<Record, String> {
     }
 }
 
+fn led(room: Box<Room>) -> Result<Record, String> {
+    match (room.declared, &room.founder, &room.room) {
+        (false, None, _) => Err("missing field `founder`".to_owned()),
+        (false, Some(_), _) | (true, None, Id::Name { .. }) => Ok(Record::Room(room)),
+        (true, ..) => Err("declared: such a room is given by its name, and has no `founder`".to_owned()),
+    }
+}
+
 fn placed(read: ReadPosition) -> Result<Record, String> {
     if read.peer.is_some() == read.room.is_some() {
         Err("a read position needs either `peer` or `room`".to_owned())
@@ -161,7 +169,7 @@ impl Record {
             Type::Account => Self::Account(fields(line)?),
             Type::Friendship => Self::Friendship(fields(line)?),
             Type::Block => Self::Block(fields(line)?),
-            Type::Room => Self::Room(fields(line)?),
+            Type::Room => led(fields(line)?)?,
             Type::Member => Self::Member(fields(line)?),
             Type::Message => addressed(fields(line)?)?,
             Type::Read => placed(fields(line)?)?,
@@ -264,11 +272,13 @@ mod tests {
         for (line, cause) in [
             (r#"{"account":1}"#, "missing field `type`"),
             (r#"{"type":"read","account":1}"#, "either `peer` or `room`"),
-            (r#"{"type":"header","version":4}"#, "version: 4 is unknown"),
+            (r#"{"type":"header","version":5}"#, "version: 5 is unknown"),
             (
                 r#"{"type":"block","account":1,"peer":2} {}"#,
                 "trailing characters",
             ),
+            (r#"{"type":"room","room":1}"#, "missing field `founder`"),
+            (r#"{"type":"room","room":1,"declared":true}"#, "given by its name"),
             ("[]", "not a JSON object"),
         ] {
             let error = Record::from_line(line.as_bytes()).unwrap_err();

@@ -85,7 +85,7 @@ mod tests {
     fn bad_lines_keep_the_numbers_of_later_ones() {
         let block = r#"{"type":"block","account":1,"peer":2}"#;
         let long = "x".repeat(LINE_BYTES_MAX + 9);
-        let newer = r#"{"type":"header","version":4}"#;
+        let newer = r#"{"type":"header","version":5}"#;
         let text = format!("\u{feff}{block}\r\n\r\n{long}\n{{\n{block}\n{newer}");
         let mut lines = Lines::new(Box::new(io::Cursor::new(text.into_bytes())));
         for (number, is_valid) in [(1, true), (3, false), (4, false), (5, true)] {

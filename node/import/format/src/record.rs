@@ -56,7 +56,7 @@ impl Record {
             Self::Account(account) => ([Some(&account.account), None], None),
             Self::Friendship(friendship) => ([Some(&friendship.account), Some(&friendship.peer)], None),
             Self::Block(block) => ([Some(&block.account), Some(&block.peer)], None),
-            Self::Room(room) => ([Some(&room.founder), None], Some(&room.room)),
+            Self::Room(room) => ([room.founder.as_ref(), None], Some(&room.room)),
             Self::Member(member) => ([Some(&member.account), None], Some(&member.room)),
             Self::Message(message) => ([Some(&message.from), message.to.as_ref()], message.room.as_ref()),
             Self::Read(read) => ([Some(&read.account), read.peer.as_ref()], read.room.as_ref()),
@@ -110,6 +110,9 @@ pub struct Account {
     /// The users of sign-on providers that log in to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub identities: Vec<Identity>,
+    /// The name under which a backend has declared it. Since version 4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declared_name: Option<String>,
 }
 
 /// A user of an OpenID Connect provider.
@@ -142,6 +145,7 @@ impl Account {
             name_digest: None,
             id_rule: None,
             identities: Vec::new(),
+            declared_name: None,
         }
     }
 }
@@ -213,7 +217,12 @@ pub struct Block {
 #[allow(missing_docs, reason = "the admin API documents the profile's fields")]
 pub struct Room {
     pub room: Id,
-    pub founder: Id,
+    /// Only a declared room has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub founder: Option<Id>,
+    /// Whether it belongs to a backend, under the name in `room`. It is then private. Since version 4.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declared: bool,
     /// Whether joining needs approval.
     #[serde(default)]
     pub private: bool,

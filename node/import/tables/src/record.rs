@@ -296,7 +296,8 @@ impl Values<'_> {
         }
         Ok(Room {
             room: self.id(Party::Room)?,
-            founder: self.id(Party::Founder)?,
+            founder: Some(self.id(Party::Founder)?),
+            declared: false,
             private: private.unwrap_or(public != Some(true)),
             archived: self.flags(header::ARCHIVED)?.contains(&true),
             history_hidden: false,

@@ -182,7 +182,8 @@ fn room(scheme: &Scheme, row: &Row) -> Result<Record, String> {
     let founder = details.founder.as_deref().and_then(|id| scheme.number(id));
     Ok(Record::Room(Box::new(Room {
         room: Id::Number(row.integer(column::KEY)),
-        founder: Id::Number(founder.ok_or("it has no founder")?),
+        founder: Some(Id::Number(founder.ok_or("it has no founder")?)),
+        declared: false,
         private: row.integer(column::ROOM_TYPE) != OPEN,
         archived: false,
         history_hidden: false,

@@ -212,7 +212,7 @@ impl Reading {
                 let access = if it.private { "private" } else { "open" };
                 (
                     format!("room {topic}"),
-                    format!("{} {access}", self.name(&it.founder)),
+                    format!("{} {access}", self.name(it.founder.as_ref().unwrap())),
                 )
             }
             Record::Member(it) => {

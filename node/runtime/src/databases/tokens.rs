@@ -62,6 +62,15 @@ impl Databases {
         .await
     }
 
+    /// Changes the row that holds the response to a request with an idempotency key, and returns it.
+    #[crate::boxed]
+    pub async fn change_replay(&self, id: &[u8; 32], change: &TokenChange<'_>) -> Result<TokenRow, Report> {
+        self.at(id, true, move |database, epoch| async move {
+            token::change_or_create(&database, epoch, id, change).await
+        })
+        .await
+    }
+
     /// Redeems a token. Returns `false` if it has been used or has expired.
     #[crate::boxed]
     pub async fn take_token(&self, token: LoginToken) -> Result<bool, Report> {

@@ -19,18 +19,26 @@ use tim_config::Reach;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::expiring::ExpiringCache;
+use tim_node_runtime::session::Receiver;
 use tim_store::Listed;
 use tim_wire::ErrorCode;
 use tim_wire::complete::{TimRequest, op};
 
-const SHARED_ROOMS_MAX: u64 = 100_000;
-const SHARED_ROOMS_TTL: Duration = Duration::from_mins(10);
+const CACHED_MAX: u64 = 100_000;
+const CACHE_TTL: Duration = Duration::from_mins(10);
 
 /// For a pair of accounts, the room that they last shared. It is only a hint where to look first.
 pub(super) type SharedRooms = ExpiringCache<(AccountId, AccountId), RoomId>;
 
 pub(super) fn shared_rooms() -> SharedRooms {
-    ExpiringCache::new(SHARED_ROOMS_MAX, SHARED_ROOMS_TTL)
+    ExpiringCache::new(CACHED_MAX, CACHE_TTL)
+}
+
+/// Rooms that an account is known to have been in. It saves a read per message.
+pub(super) type KnownRooms = ExpiringCache<(AccountId, RoomId), ()>;
+
+pub(super) fn known_rooms() -> KnownRooms {
+    ExpiringCache::new(CACHED_MAX, CACHE_TTL)
 }
 
 fn refused(action: &str) -> Error {
@@ -67,9 +75,15 @@ impl AccessControl {
                 operation: Operation::AddFriend,
                 ..
             } => Err(refused("send friend requests")),
-            // The room's home checks membership, and `authorise` a direct message.
-            Command::SendToRoom { .. } | Command::SendDirect { .. } | Command::Relay { .. } => Ok(()),
-            Command::Membership { .. }
+            // `authorise` checks a direct message.
+            Command::SendDirect { .. }
+            | Command::Relay {
+                to: Receiver::Account(_),
+                ..
+            } => Ok(()),
+            Command::SendToRoom { .. }
+            | Command::Relay { .. }
+            | Command::Membership { .. }
             | Command::Roster { .. }
             | Command::UpdateRoom { .. }
             | Command::Notify { .. } => {
@@ -103,13 +117,31 @@ impl AccessControl {
         for (chat, missing) in named {
             let is_known = match chat {
                 Chat::Peer(peer) => !self.known_accounts(viewer, vec![peer]).await?.is_empty(),
-                Chat::Room(room) => self.runtime.databases.room_member(&room, viewer).await?.is_some(),
+                Chat::Room(room) => self.knows_room(viewer, room).await?,
             };
             if !is_known {
                 return Err(missing);
             }
         }
         Ok(())
+    }
+
+    /// Only a positive result is cached, because a member's row outlasts its membership.
+    async fn knows_room(&self, viewer: &AccountId, room: RoomId) -> Result<bool, Error> {
+        let key = (viewer.clone(), room);
+        if self.known_rooms.get(&key).is_some() {
+            return Ok(true);
+        }
+        let is_known = self
+            .runtime
+            .databases
+            .room_member(&key.1, viewer)
+            .await?
+            .is_some();
+        if is_known {
+            self.known_rooms.insert(key, ());
+        }
+        Ok(is_known)
     }
 
     /// Keeps the accounts that a viewer knows, in order.

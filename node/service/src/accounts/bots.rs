@@ -2,9 +2,10 @@
 
 use super::credentials::{Issued, LIFETIME_SECONDS_MAX};
 use super::input::parameters;
+use super::records::is_bot;
 use super::{Accounts, verification};
 use crate::error::Error;
-use tim_core::border::account::profile::MAX_BYTES;
+use tim_core::border::account::profile::{MAX_BYTES, differ};
 use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
@@ -15,13 +16,15 @@ use tim_wire::{Encoding, TimAuth, TimUserBean, WireStruct as _};
 const FIRST_DEVICE: &str = "bot";
 
 impl Accounts {
-    /// Creates a bot account, and returns its ID and first credential.
+    /// Creates a bot account, and returns its ID and first credential. It completes an equal bot that an
+    /// interrupted request has created since `begun_ms`.
     #[crate::boxed]
     pub async fn create_bot(
         &self,
         name: String,
         domain: Option<String>,
         profile: &TimUserBean,
+        begun_ms: Option<i64>,
     ) -> Result<(AccountId, Issued), Error> {
         self.users.refuse_changes()?;
         let features = self.runtime.databases.store().features();
@@ -51,7 +54,16 @@ impl Accounts {
             domain: login.domain().map(str::to_owned),
         };
         if self.records.create_account(&account).await? == Created::Exists {
-            return Err(Error::AccountExists);
+            let found = self.runtime.databases.find_account(&account.id).await?;
+            let is_interrupted = found.zip(begun_ms).is_some_and(|(found, begun_ms)| {
+                found.created_ns / 1_000_000 >= begun_ms
+                    && is_bot(&found)
+                    && (&found.name, &found.domain) == (&account.name, &account.domain)
+                    && !differ(&found.profile, &account.profile)
+            });
+            if !is_interrupted {
+                return Err(Error::AccountExists);
+            }
         }
         self.existing.cache_existing(&account.id, true);
         let issued = self

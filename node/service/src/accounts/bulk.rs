@@ -24,6 +24,7 @@ pub(crate) struct Wanted {
     password_hash: Option<String>,
     profile: Option<TimUserBean>,
     is_unlisted: bool,
+    declared_name: Option<String>,
     /// An account without a password may belong to an issuer, whose login would have locked one.
     pub(crate) locks: bool,
 }
@@ -161,6 +162,7 @@ impl Wanted {
             password_hash,
             profile,
             is_unlisted: record.unlisted,
+            declared_name: record.declared_name.clone(),
             locks: false,
         })
     }
@@ -203,6 +205,13 @@ impl Wanted {
             } else if remarked != *wanted {
                 followed.kept = Some("profile: it was set or changed in this cluster, and stays");
             }
+        }
+        if let Some(name) = &self.declared_name
+            && declared_name(&account.profile).is_none()
+            && let Some(named) = with_declared_name(&account.profile, name)
+        {
+            account.profile = named;
+            followed.is_changed = true;
         }
         if let Some(wanted) = self
             .password_hash

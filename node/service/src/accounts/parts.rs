@@ -46,7 +46,7 @@ pub struct Accounts {
     pub endings: Arc<Endings>,
     pub replication: Arc<Replication>,
     pub records: Arc<Records>,
-    pub(super) issuers: Arc<Issuers>,
+    pub(crate) issuers: Arc<Issuers>,
     pub passwords: Arc<PasswordVerifier>,
     pub credentials: Arc<Credentials>,
     pub providers: Arc<Providers>,

@@ -80,6 +80,37 @@ impl Error {
     }
 }
 
+impl Explanation {
+    /// Returns the explanation of this name for `accounts.reach = "assigned"`, if its usual remedy is a
+    /// command that users then cannot send.
+    pub(crate) fn with_assigned_reach(name: &str) -> Option<Self> {
+        const ADD: &str = "ask the application's backend to add the account";
+        [
+            (
+                Refusal::NotFriends,
+                "ask the application's backend to put both into one room, or to make them friends",
+            ),
+            (Refusal::NotAMember, ADD),
+            (Refusal::BannedFromPrivate, ADD),
+            (
+                Refusal::Blocked,
+                "ask the other account to remove its block: command 41 with rtype 6",
+            ),
+            (Refusal::Cancelled, "ask the application's backend for a new room"),
+            (
+                Refusal::NoSuchRoom,
+                "use a room that the application's backend has added the account to",
+            ),
+        ]
+        .map(|(refusal, remedy)| Self {
+            remedy,
+            ..of_conversation(refusal)
+        })
+        .into_iter()
+        .find(|explanation| explanation.name == name)
+    }
+}
+
 #[expect(clippy::too_many_lines, reason = "a table of texts")]
 fn of_conversation(refusal: Refusal) -> Explanation {
     match refusal {

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::history::item::item;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_core::border::account::profile::is_unlisted;
+use tim_core::border::account::profile::{declared_name, is_unlisted};
 use tim_core::conversation::{Entry, Prefix, Room, Standing};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
@@ -71,10 +71,14 @@ impl Output<'_> {
                 sign_ons = Default::default();
             }
             let unlisted = is_unlisted(&listed.account.profile);
-            self.add(&records::account(
+            let mut name = declared_name(&listed.account.profile);
+            if name.take_if(|_| !self.has_declarations).is_some() {
+                self.warn("declared accounts without their names, which only version 4 has");
+            }
+            self.add(records::account(
                 &runtime.ids,
                 listed,
-                unlisted && self.has_views,
+                (unlisted && self.has_views, name),
                 &sign_ons,
             ));
             if unlisted && !self.has_views {
@@ -88,7 +92,7 @@ impl Output<'_> {
             let states = runtime.databases.conversation_states(&conversations).await?;
             for (peer, state) in peers.values().zip(states) {
                 match (self.party(peer), records::relation(me, peer, state.relations)) {
-                    (Party::Live, Some(record)) => self.add(&record),
+                    (Party::Live, Some(record)) => self.add(record),
                     (Party::Foreign, _) => {
                         self.warn("conversations left out because the peer has another domain")
                     }
@@ -129,9 +133,10 @@ impl Output<'_> {
             self.warn("rooms left out because they are end-to-end encrypted");
             return Ok(None);
         }
+        self.meet_room(room);
         let mut room = Cow::Borrowed(room);
-        if room.declaration().is_some() {
-            // The format has no room without a founder.
+        if room.declaration().is_some() && !self.has_declarations {
+            // These versions have no room without a founder.
             let members = runtime
                 .databases
                 .room_accounts(&room.id, &[Standing::MEMBER])
@@ -141,14 +146,16 @@ impl Output<'_> {
                 return Ok(None);
             };
             if resume.is_none() {
-                self.warn("declared rooms, which lose their names and get a member as their founder");
+                self.warn(
+                    "declared rooms, which get a founder in place of the names that only version 4 has",
+                );
             }
             room.to_mut().founder = first;
             room.to_mut().profile.extra = None;
         }
         let room = &*room;
         if resume.is_none() {
-            self.add(&records::room(room));
+            self.add(records::room(room));
             if !self.has_views {
                 self.unrestricted_members(room).await?;
             }
@@ -185,7 +192,7 @@ impl Output<'_> {
         self.meet(accounts).await?;
         rows.retain(|row| self.party(&row.account) == Party::Live);
         for member in rows.iter().flat_map(|row| records::member(room, row)) {
-            self.add(&Record::Member(member));
+            self.add(Record::Member(member));
         }
         Ok(())
     }
@@ -303,6 +310,9 @@ impl Output<'_> {
             Between::Accounts(one, other) => {
                 let to = if entry.sender == *one { other } else { one };
                 self.declare(to);
+                if let Some(room) = &record.room {
+                    self.meet_room_id(room).await?;
+                }
                 record.to = Some(records::id(to.as_str()));
             }
         }
@@ -319,7 +329,7 @@ impl Output<'_> {
                 });
             }
         }
-        self.add(&Record::Message(Box::new(record)));
+        self.add(Record::Message(Box::new(record)));
         Ok(())
     }
 

@@ -6,10 +6,10 @@ use crate::Service;
 use crate::accounts::deletion;
 use crate::error::Error;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_core::conversation::SentMessages;
-use tim_core::id::AccountId;
+use tim_core::conversation::{Room, SentMessages};
+use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
-use tim_import_format::{LINE_BYTES_MAX, Record};
+use tim_import_format::{Id, LINE_BYTES_MAX, Record};
 
 /// A page ends once it has this size, or has read this many pages of history.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
@@ -40,7 +40,11 @@ pub(super) struct Output<'a> {
     pub(super) reads: usize,
     /// Whether the format has the fields of version 3.
     pub(super) has_views: bool,
+    /// Whether it has those of version 4.
+    pub(super) has_declarations: bool,
     tenant: &'a Tenant,
+    /// How the records name each room that has been met.
+    rooms: BTreeMap<Id, Id>,
     parties: BTreeMap<AccountId, Party>,
     /// Read when the first deleted account is met.
     being_erased: Option<BTreeSet<AccountId>>,
@@ -59,7 +63,9 @@ impl<'a> Output<'a> {
             service,
             reads: 0,
             has_views: version >= 3,
+            has_declarations: version >= 4,
             tenant,
+            rooms: BTreeMap::new(),
             parties: BTreeMap::new(),
             being_erased: None,
             declared: BTreeSet::new(),
@@ -71,11 +77,53 @@ impl<'a> Output<'a> {
         self.page.lines.len() >= PAGE_BYTES || self.reads >= READS_MAX
     }
 
-    pub(super) fn add(&mut self, record: &Record) {
+    pub(super) fn add(&mut self, mut record: Record) {
+        let room = match &mut record {
+            Record::Room(record) => Some(&mut record.room),
+            Record::Member(record) => Some(&mut record.room),
+            Record::Message(record) => record.room.as_mut(),
+            Record::Read(record) => record.room.as_mut(),
+            Record::Account(_) | Record::Friendship(_) | Record::Block(_) => None,
+        };
+        if let Some(room) = room
+            && let Some(named) = self.rooms.get(room)
+        {
+            room.clone_from(named);
+        }
         match String::from_utf8(record.to_line()) {
             Ok(line) if line.len() <= LINE_BYTES_MAX => self.page.lines += &line,
             _ => self.warn("messages left out because they exceed the longest line"),
         }
+    }
+
+    /// Makes the records refer to a declared room by its name, from which another cluster derives another ID.
+    pub(super) fn meet_room(&mut self, room: &Room) {
+        let id = records::id(room.id.as_str());
+        let declaration = room.declaration().filter(|_| self.has_declarations);
+        let named = declaration.map_or_else(
+            || id.clone(),
+            |declaration| Id::Name {
+                name: declaration.name,
+                domain: declaration.tenant.as_str().to_owned(),
+            },
+        );
+        self.rooms.insert(id, named);
+    }
+
+    /// [`Self::meet_room`] for the room that a direct message names.
+    pub(super) async fn meet_room_id(&mut self, id: &Id) -> Result<(), Error> {
+        if let Id::Text(text) = id
+            && self.has_declarations
+            && !self.rooms.contains_key(id)
+            && let Ok(room) = RoomId::new(text)
+            && let Some(Some(room)) = self.service.runtime.databases.rooms(&[room]).await?.pop()
+            && room
+                .declaration()
+                .is_none_or(|declaration| declaration.tenant == *self.tenant)
+        {
+            self.meet_room(&room);
+        }
+        Ok(())
     }
 
     pub(super) fn warn(&mut self, description: &'static str) {
@@ -128,7 +176,7 @@ impl<'a> Output<'a> {
         if matches!(self.party(account), Party::Deleted | Party::Erased)
             && self.declared.insert(account.clone())
         {
-            self.add(&records::deleted(&self.service.runtime.ids, account, self.tenant));
+            self.add(records::deleted(&self.service.runtime.ids, account, self.tenant));
         }
     }
 

@@ -78,11 +78,11 @@ impl Output<'_> {
                 .and_then(|entry| records::friend_request(entry, account));
             let request = request.filter(|_| record.is_some());
             if let Some(record) = record {
-                self.add(&record);
+                self.add(record);
             }
             if let Some(mut position) = self.read_position(&reader, request).await? {
                 position.peer = Some(records::id(peer.as_str()));
-                self.add(&Record::Read(position));
+                self.add(Record::Read(position));
             }
         }
         Ok(())
@@ -118,7 +118,7 @@ impl Output<'_> {
                 hidden = self.hidden(conversation, &row.windows).await?;
             }
             for record in records::restricted_member(room, row, hidden, clock::wall_ms()) {
-                self.add(&record);
+                self.add(record);
             }
             let reader = Reader {
                 conversation,
@@ -130,7 +130,7 @@ impl Output<'_> {
                 && let Some(mut position) = self.read_position(&reader, None).await?
             {
                 position.room = Some(records::id(room.id.as_str()));
-                self.add(&Record::Read(position));
+                self.add(Record::Read(position));
             }
         }
         Ok(next)

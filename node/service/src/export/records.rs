@@ -49,7 +49,12 @@ fn without(extend: Option<BTreeMap<String, String>>, keys: &[&str]) -> Option<BT
     (!extend.is_empty()).then_some(extend)
 }
 
-pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool, sign_ons: &SignOns) -> Record {
+pub(super) fn account(
+    ids: &IdScheme,
+    listed: &ListedAccount,
+    (unlisted, declared_name): (bool, Option<String>),
+    sign_ons: &SignOns,
+) -> Record {
     let account = &listed.account;
     let bot = is_bot(&listed.account);
     let shown = profiles::profile(account);
@@ -90,6 +95,7 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, unlisted: bool, si
         name_digest: account.name.map(|binding| binding.digest.to_vec()),
         id_rule: Some(id_rule(ids)),
         identities: identities.collect(),
+        declared_name,
     }))
 }
 
@@ -119,9 +125,11 @@ pub(super) fn relation(me: &AccountId, other: &AccountId, relations: Relations) 
 
 pub(super) fn room(room: &Room) -> Record {
     let profile = room.profile.clone();
+    let declared = room.declaration().is_some();
     Record::Room(Box::new(format::Room {
         room: id(room.id.as_str()),
-        founder: id(room.founder.as_str()),
+        founder: (!declared).then(|| id(room.founder.as_str())),
+        declared,
         private: room.private,
         archived: room.settings.closed,
         history_hidden: room.settings.history_hidden,
@@ -132,7 +140,8 @@ pub(super) fn room(room: &Room) -> Record {
         label: profile.label,
         kind: profile.kind,
         extend: profile.extend,
-        extra: binaries(profile.extra),
+        // That of a declared room holds only its name.
+        extra: binaries(profile.extra).filter(|_| !declared),
     }))
 }
 

@@ -9,13 +9,17 @@ use super::resolver::{References, Resolver, Stop};
 use crate::accounts::blocks::{self, BlockError};
 use crate::accounts::bulk::Wanted;
 use crate::error::Error;
+use crate::names::NAME_BYTES_MAX;
+use crate::tenants::limits::require_listed;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::import::{
     Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
 };
-use tim_core::conversation::{MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile};
+use tim_core::conversation::{
+    Declaration, MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile,
+};
 use tim_core::device::sign_on::Identity;
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, RoomId};
@@ -153,6 +157,9 @@ impl<'a> Batch<'a> {
         {
             self.importer.access.require_feature(Feature::ImportedViews)?;
         }
+        if matches!(&record, Record::Room(room) if room.declared) {
+            self.importer.access.require_feature(Feature::DeclaredRooms)?;
+        }
         let mut references = References::default();
         let line = (index, &mut references);
         let added = match record {
@@ -232,7 +239,16 @@ impl<'a> Batch<'a> {
         record: format::Room,
     ) -> Result<(), Stop> {
         let id = self.resolver.any_room(references, &record.room)?;
-        let founder = self.resolver.founder(references, &id, &record.founder)?;
+        let (founder, extra) = match &record.founder {
+            Some(founder) => (
+                self.resolver.founder(references, &id, founder)?,
+                binaries(record.extra),
+            ),
+            None => {
+                let declaration = self.declaration(references, &record)?;
+                (AccountId::system(), Some(declaration.to_extra()))
+            }
+        };
         let created_ns = created_ns(record.created_at)?;
         let profile = RoomProfile {
             topic: record.topic,
@@ -240,7 +256,7 @@ impl<'a> Batch<'a> {
             label: record.label,
             kind: record.kind,
             extend: record.extend,
-            extra: binaries(record.extra),
+            extra,
         };
         if profile.to_body().len() > MAX_PROFILE_BYTES {
             return Err(format!("the room's details exceed {MAX_PROFILE_BYTES} bytes; shorten them").into());
@@ -248,8 +264,10 @@ impl<'a> Batch<'a> {
         self.define(index, format!("room:{id}"), references.tenant.as_ref());
         self.resolver.rooms.insert(id.clone(), references.tenant.clone());
         let group = self.groups.entry(placement::room_conversation(&id)).or_default();
-        group.list_room(&founder, &id);
-        let private = record.private;
+        if !record.declared {
+            group.list_room(&founder, &id);
+        }
+        let private = record.private || record.declared;
         let change = Change::Room {
             room: Box::new(RoomCreation { id, private, profile }),
             founder,
@@ -262,6 +280,32 @@ impl<'a> Batch<'a> {
         };
         group.push(Some(index), change);
         Ok(())
+    }
+
+    /// Returns the name and tenant of a room without a founder.
+    fn declaration(&self, references: &mut References, record: &format::Room) -> Result<Declaration, Stop> {
+        let config = &self.importer.runtime.config;
+        let (name, domain) = match &record.room {
+            Id::Name { name, domain } if name.len() <= NAME_BYTES_MAX && record.extra.is_none() => {
+                (name, domain)
+            }
+            _ => {
+                let reason = format!(
+                    "declared: such a room has a name of at most {NAME_BYTES_MAX} bytes, and no `extra`"
+                );
+                return Err(reason.into());
+            }
+        };
+        let allowed = self.importer.accounts.users.refuse_room_changes();
+        let allowed = allowed.and_then(|()| require_listed(config, domain));
+        allowed.map_err(|error| format!("room: {error}"))?;
+        let tenant = Tenant::new(domain);
+        let within = config.tenants.enabled.then(|| tenant.clone());
+        references.within("room", Some(&within.unwrap_or_default()))?;
+        Ok(Declaration {
+            name: name.clone(),
+            tenant,
+        })
     }
 
     /// Returns a room's group. For a room that is only assumed to exist, it has a stand-in.

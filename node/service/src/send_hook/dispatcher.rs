@@ -5,12 +5,14 @@ use crate::outgoing::Outgoing;
 use crate::outgoing::signing::{Secret, signature};
 use bytes::Bytes;
 use hyper::Request;
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::protocol::HOOK_UNAVAILABLE;
 use tim_config::reloaded::Trial;
 use tim_config::shown_address;
+use tim_core::tenant::Tenant;
 use tim_http::Response;
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::{Runtime, clock};
@@ -43,7 +45,8 @@ struct Batch {
 struct Endpoint {
     runtime: Arc<Runtime>,
     url: String,
-    component: Component,
+    /// `None` for the cluster's hook.
+    tenant: Option<Tenant>,
     secret: Secret,
     outgoing: Outgoing,
     timeout: Duration,
@@ -53,7 +56,7 @@ struct Endpoint {
 pub(super) async fn run(
     runtime: Arc<Runtime>,
     config: tim_config::SendHook,
-    component: Component,
+    tenant: Option<Tenant>,
     secret: Secret,
     mut queue: mpsc::Receiver<Job>,
 ) {
@@ -63,7 +66,7 @@ pub(super) async fn run(
     let endpoint = Arc::new(Endpoint {
         runtime: Arc::clone(&runtime),
         url: config.url.clone(),
-        component,
+        tenant,
         secret,
         outgoing: Outgoing::with_idle_connections(timeout, requests_max),
         timeout,
@@ -116,6 +119,11 @@ impl Batch {
 impl Endpoint {
     /// Sends a batch, passes on its verdicts and reports the endpoint's health.
     async fn resolve(&self, mut batch: Batch) {
+        if crate::names::are_included(&self.runtime, self.tenant.as_ref()) {
+            // A database's outage must not let messages pass unmoderated.
+            let named = tokio::time::timeout(self.timeout / 2, self.with_names(&batch.body)).await;
+            batch.body = named.ok().flatten().unwrap_or(batch.body);
+        }
         let call = async { protocol::verdicts(&self.post(&batch).await?, batch.replies.len()) };
         let verdicts = tokio::time::timeout(self.timeout, call).await;
         let late = |_| Err(format!("no response within {} ms", self.timeout.as_millis()));
@@ -134,9 +142,20 @@ impl Endpoint {
                 Some(Report::new(&HOOK_UNAVAILABLE, observed))
             }
         };
-        self.runtime
-            .health
-            .observe(self.component.clone(), Effect::Told, problem);
+        self.runtime.health.observe(
+            Component::SendHook.of(self.tenant.as_ref()),
+            Effect::Told,
+            problem,
+        );
+    }
+
+    /// Returns a request whose messages have the names of their accounts and rooms, if those can be read.
+    async fn with_names(&self, body: &Bytes) -> Option<Bytes> {
+        let mut request: Value = serde_json::from_slice(body).ok()?;
+        let messages = request.get_mut("messages")?.as_array_mut()?;
+        let added = crate::names::add_names(&self.runtime, messages, self.tenant.as_ref());
+        added.await.ok()?;
+        Some(request.to_string().into())
     }
 
     async fn post(&self, batch: &Batch) -> Result<Bytes, String> {

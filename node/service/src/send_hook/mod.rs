@@ -16,7 +16,7 @@ use tim_catalogue::protocol::HOOK_UNAVAILABLE;
 use tim_config::HookFailure;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
-use tim_node_runtime::health::{Component, setting_of};
+use tim_node_runtime::health::setting_of;
 use tim_telemetry::{Counter, Latency, Trace, attribute, counter, latency_histogram, names};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -50,12 +50,11 @@ impl SendHook {
             return None;
         }
         let (jobs, queue) = mpsc::channel(QUEUED_MAX);
-        let component = Component::SendHook.of(tenant);
         let setting = setting_of(tenant, "send_hook.secret_file");
         tokio::spawn(dispatcher::run(
             Arc::clone(runtime),
             config.clone(),
-            component,
+            tenant.cloned(),
             signing::watch(&runtime.health, &setting, &config.secret_file),
             queue,
         ));

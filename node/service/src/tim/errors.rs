@@ -1,6 +1,7 @@
 //! tim's error numbers and texts for the service's errors.
 
-use crate::error::{AttachmentError, Error, NetworkError};
+use crate::error::{AttachmentError, Error, Explanation, NetworkError};
+use tim_config::Reach;
 use tim_core::conversation::RoomOperation;
 use tim_wire::ErrorCode;
 
@@ -67,10 +68,21 @@ pub fn error_code(error: &Error) -> ErrorCode {
 /// Returns the catalogue code and the detail, or upstream tim's text if the error has no code.
 pub fn error_text(error: &Error) -> String {
     match (error.cause(), error.explanation()) {
-        (_, Some(told)) => format!("{} {}: {}", told.cause.code, told.what, told.remedy),
+        (_, Some(told)) => explained(told),
         (Some(cause), None) => format!("{} {error}", cause.code),
         (None, None) => error_code(error).info().to_owned(),
     }
+}
+
+/// Returns the text that replaces the [`error_text`] of an error with this [name](Error::name), if users
+/// cannot follow its remedy with this reach.
+pub fn error_text_within(reach: Reach, name: &str) -> Option<String> {
+    let name = (reach == Reach::Assigned).then_some(name)?;
+    Explanation::with_assigned_reach(name).map(explained)
+}
+
+fn explained(told: Explanation) -> String {
+    format!("{} {}: {}", told.cause.code, told.what, told.remedy)
 }
 
 #[cfg(test)]

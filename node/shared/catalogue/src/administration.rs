@@ -47,7 +47,7 @@ causes! {
         name: "no_such_account",
         reason: "NoSuchAccount",
         what: "The account does not exist.",
-        why: "The ID is mistyped or belongs to another cluster.",
+        why: "The ID or name is mistyped or belongs to another cluster, or the account was deleted.",
         meaning: "Nothing was changed.",
         remedy: "look up the ID with GET /api/v1/accounts?name=NAME&domain=DOMAIN",
         severity: Stays,
@@ -160,6 +160,16 @@ causes! {
         why: "Replicated messages take their time from their ID, so imported ones could not keep theirs.",
         meaning: "Nothing was imported.",
         remedy: "import into a cluster without spec.dataCenter, then enable replication and join the other data centres",
+        severity: Stays,
+    }
+
+    IDEMPOTENCY_KEY_IN_USE = "TIM-A134" {
+        name: "idempotency_key_in_use",
+        reason: "IdempotencyKeyInUse",
+        what: "Another request has this Idempotency-Key.",
+        why: "An equal request is still in progress, or one with another body has succeeded.",
+        meaning: "This request has changed nothing.",
+        remedy: "repeat an equal request in a few seconds, and give a different one a new key",
         severity: Stays,
     }
 

@@ -50,7 +50,8 @@ pub struct Webhooks {
     /// Includes the content in `message.sent`, `message.edited` and `message.reacted` events.
     pub include_content: bool,
     /// Adds `accountNames` and `roomNames` to each event, with the names of the declared accounts and rooms
-    /// in it. The cluster's setting also applies to the webhooks of tenants.
+    /// in it. It also applies to the send hook and the webhooks of bots. The cluster's setting applies to
+    /// all tenants.
     pub include_names: bool,
     /// Endpoint that receives logins and logouts in the tim 2.0 format (`notice.loginstat.url`). Empty
     /// disables delivery.

@@ -22,7 +22,9 @@ use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-pub use borrowed::{Counter, CreationRecord, count_up, creation_record, put_creation_record};
+pub use borrowed::{
+    Counter, CreationRecord, change_or_create, count_up, creation_record, put_creation_record,
+};
 pub use lists::{BOT_WEBHOOKS_ID, BotWebhook, change_items, invitation_codes_id, list_items};
 
 /// Returns the cell that holds a token's encrypted owner.

@@ -283,6 +283,12 @@ async fn declared_room_is_changed_only_by_the_admin_api_until_it_is_deleted() {
     .await;
     api(&it, "DELETE", "/accounts/name:alice", NULL, 202).await;
     api(&it, "PUT", "/accounts/name:alice", json!({}), 409).await;
+    for (member, advice) in [("name:alice", "was deleted"), ("name:unknown", "declare it")] {
+        let members = json!({"members": ["name:bob", member]});
+        let refused = api(&it, "PUT", "/rooms/name:other", members, 404).await;
+        let detail = refused["detail"].as_str().unwrap();
+        assert!(detail.contains(member) && detail.contains(advice), "{refused}");
+    }
     let both = api(&it, "PUT", "/accounts", batch(&set(&["alice", "bob"])), 200).await;
     assert_eq!(
         (&both["refused"][0]["name"], &both["unchanged"]),
@@ -500,14 +506,16 @@ async fn room_is_not_declared_while_an_older_node_could_misread_it() {
 }
 
 #[tim_macros::scenario]
-async fn webhooks_carry_the_names() {
+async fn webhooks_and_the_send_hook_carry_the_names() {
     let receiver = Receiver::start().await;
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
     let secret = cluster.directory.path().join("webhook.secret");
     std::fs::write(&secret, "a secret of the two").unwrap();
+    receiver.says(br#"{"results": [{"action": "allow"}]}"#);
+    let url = format!("http://127.0.0.1:{}", receiver.port);
     let webhooks = format!(
-        "[accounts]\nids = \"keyed\"\n[webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = {secret:?}\ninclude_names = true\n",
-        receiver.port
+        "[accounts]\nids = \"keyed\"\n[send_hook]\nurl = \"{url}/send\"\nsecret_file = {secret:?}\ntimeout_millis = 5000\n\
+         [webhooks]\nurl = \"{url}/hook\"\nsecret_file = {secret:?}\ninclude_names = true\n"
     );
     let it = Administered::start_on(cluster, &webhooks).await;
     let names = set(&["alice", "bob"]);
@@ -535,6 +543,21 @@ async fn webhooks_carry_the_names() {
         "bob"
     );
     assert_eq!(name(&sent, "roomNames", &sent["message"]["room"]), "order");
+    let first_at = |path: &str, list: &str| {
+        serde_json::from_slice::<Value>(&receiver.requests(path)[0].body).unwrap()[list][0].take()
+    };
+    let moderated = first_at("/send", "messages");
+    assert_eq!(name(&moderated, "accountNames", &moderated["from"]), "alice");
+    assert_eq!(name(&moderated, "roomNames", &moderated["room"]), "order");
+    let bot = json!({"name": "helper", "webhookUrl": format!("{url}/bot")});
+    let bot = api(&it, "POST", "/bots", bot, 201).await;
+    let message = json!({"id": 2, "peer": bot["account"], "text": "help"});
+    api(&it, "POST", "/accounts/name:bob/messages", message, 201).await;
+    receiver
+        .until("the bot's event", |_| !receiver.requests("/bot").is_empty())
+        .await;
+    let for_bot = first_at("/bot", "events");
+    assert_eq!(name(&for_bot, "accountNames", &for_bot["message"]["from"]), "bob");
     api(&it, "DELETE", "/rooms/name:order?removeMembers=true", NULL, 204).await;
     receiver
         .until("the end", |_| find("change", "cancelled").is_some())
@@ -543,56 +566,6 @@ async fn webhooks_carry_the_names() {
         let event = find("change", change).unwrap();
         assert_eq!(name(&event, "roomNames", &event["room"]), "order", "{change}");
     }
-}
-
-#[tim_macros::scenario]
-async fn request_with_an_idempotency_key_creates_once() {
-    let it = Administered::start(2, "").await;
-    let bearer = format!("Bearer {}", it.admin);
-    let post = async |node: usize, key: &str, path: &str, body: &Value| {
-        let headers = [("Authorization", bearer.as_str()), ("Idempotency-Key", key)];
-        let port = it.cluster.nodes[node].admin_port;
-        let what = ("POST", &*format!("/api/v1{path}"));
-        let (status, body) = http::request_with(port, what, &headers, body.to_string().as_bytes())
-            .await
-            .unwrap();
-        (status, serde_json::from_slice::<Value>(&body).unwrap())
-    };
-    let twice = async |path: &str, body: Value| {
-        let (one, other) = join(post(0, "one", path, &body), post(1, "one", path, &body)).await;
-        assert!(one.0 < 300 && other.0 < 300, "{path}: {one:?} {other:?}");
-        assert_eq!(one.1, other.1, "{path}");
-        one.1
-    };
-    twice("/accounts", json!({"name": "alice", "password": "secret"})).await;
-    let other_password = json!({"name": "alice", "password": "other"});
-    assert_eq!(post(0, "one", "/accounts", &other_password).await.0, 409);
-    let room = json!({"founder": "name:alice", "topic": "Once"});
-    let first = twice("/rooms", room.clone()).await;
-    assert_ne!(post(0, "two", "/rooms", &room).await.1["room"], first["room"]);
-    let rooms = api(&it, "GET", "/accounts/name:alice/rooms", NULL, 200).await;
-    assert_eq!(rooms["rooms"].as_array().unwrap().len(), 2);
-
-    let message = json!({"room": first["room"], "text": "once"});
-    twice("/accounts/name:alice/messages", message.clone()).await;
-    assert_eq!(
-        api(&it, "POST", "/accounts/name:alice/messages", message, 400).await["field"],
-        "id"
-    );
-    twice(
-        "/system-messages",
-        json!({"accounts": ["name:alice"], "text": "notice"}),
-    )
-    .await;
-    let login = TimAuth {
-        domain: None,
-        ..auth("alice", "secret")
-    };
-    let texts = Raw::logged_in(it.cluster.port(0), &login)
-        .await
-        .offline_texts()
-        .await;
-    assert_eq!(texts.iter().filter(|text| *text == "notice").count(), 1);
 }
 
 #[tim_macros::scenario]
@@ -702,4 +675,140 @@ async fn app_profile_admits_declared_users_by_jwt_on_several_devices() {
     let (_, ack) = Raw::attempt(port, &auth("bob", "secret")).await;
     refusal(&ack);
     assert!(format!("{ack:?}").contains("accounts.password_login"), "{ack:?}");
+}
+
+#[tim_macros::scenario]
+async fn export_moves_declarations_to_a_cluster_with_another_storage_key() {
+    let tenants = "[tenants]\nenabled = true\n";
+    let it = backend::start(1, tenants).await;
+    let copy = backend::start(1, tenants).await;
+    let names = set(&["alice", "bob"]);
+    let room = json!({"topic": "Order", "members": members(&names)});
+    let declarations = [
+        ("/accounts?domain=shop", batch(&names)),
+        ("/rooms/name:order?domain=shop", room),
+        ("/rooms/name:empty?domain=shop", json!({})),
+    ];
+    for (path, body) in declarations.clone() {
+        it.must("PUT", path, body).await;
+    }
+    for message in [
+        json!({"id": 1, "room": "name:order", "text": "all"}),
+        json!({"id": 2, "room": "name:order", "peer": "name:bob", "text": "private"}),
+    ] {
+        it.must("POST", "/accounts/name:alice/messages?domain=shop", message)
+            .await;
+    }
+    let older = api(&it, "GET", "/tenants/export?domain=shop&version=3", NULL, 200).await;
+    assert!(older["warnings"].to_string().contains("version 4"), "{older}");
+    assert!(!older["lines"].to_string().contains("declared"), "{older}");
+
+    let exported = it.export_tenant("shop&version=4").await;
+    for _ in 0..2 {
+        copy.import_all(&exported).await;
+    }
+    assert_eq!(
+        copy.must("GET", "/tenants/summary?domain=shop", NULL).await["rooms"],
+        2
+    );
+    let listed = copy
+        .must("GET", "/rooms/name:order/members?domain=shop", NULL)
+        .await;
+    assert_eq!(names_in(&listed, "accounts"), names);
+    let history = copy
+        .must("GET", "/rooms/name:order/history?domain=shop", NULL)
+        .await;
+    assert_eq!(history["messages"][0]["text"], "all");
+    let again = copy.export_tenant("shop&version=4").await;
+    let private = again.iter().find(|record| record["text"] == "private").unwrap();
+    assert_eq!(private["room"], json!({"name": "order", "domain": "shop"}));
+    for (path, body) in declarations {
+        let repeated = api(&copy, "PUT", path, body, 200).await;
+        assert!(
+            repeated["result"] == "unchanged" || repeated["unchanged"] == 2,
+            "{repeated}"
+        );
+    }
+    let changed = copy
+        .must(
+            "PUT",
+            "/rooms/name:order?domain=shop",
+            json!({"members": ["name:bob"]}),
+        )
+        .await;
+    assert_eq!(names_in(&changed, "removed"), set(&["alice"]));
+
+    // No record gives a declared room a leader, or an account the name of another.
+    let [empty, bob] = ["empty", "bob"].map(|name| json!({"name": name, "domain": "shop"}));
+    for (record, outcome) in [
+        (json!({"type": "room", "room": empty, "founder": bob}), "kept"),
+        (
+            json!({"type": "member", "room": empty, "account": bob, "role": "manager"}),
+            "refused",
+        ),
+        (
+            json!({"type": "account", "account": bob, "declaredName": "alice"}),
+            "refused",
+        ),
+    ] {
+        assert_eq!(
+            copy.must("POST", "/import", record).await["outcomes"],
+            json!([outcome])
+        );
+    }
+}
+
+#[tim_macros::scenario]
+async fn missing_jwt_secret_shows_in_the_status_before_any_login() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    let file = cluster.directory.path().join("jwt.secret");
+    cluster.extra = format!(
+        "[accounts.jwt]\nissuer = \"shop\"\naudience = \"chat\"\nalgorithms = [\"HS256\"]\nsecret_file = {file:?}\n"
+    );
+    cluster.run_all().await;
+    let is_reported = |status: &Value| status.to_string().contains("TIM-N123");
+    cluster.until_status(0, "the missing file", is_reported).await;
+    std::fs::write(&file, "the backend and the nodes know this secret").unwrap();
+    cluster
+        .until_status(0, "the file", |status| !is_reported(status))
+        .await;
+}
+
+#[tim_macros::scenario]
+async fn app_finds_a_declared_room_by_name_and_learns_why_a_login_fails() {
+    let it = Box::pin(Administered::start_steady(1, "")).await;
+    api(
+        &it,
+        "POST",
+        "/accounts",
+        json!({"name": "alice", "password": "secret"}),
+        201,
+    )
+    .await;
+    let own = api(
+        &it,
+        "PUT",
+        "/rooms/name:own",
+        json!({"members": ["name:alice"]}),
+        201,
+    )
+    .await;
+    api(&it, "PUT", "/rooms/name:foreign", json!({}), 201).await;
+    let store = it.cluster.directory.path().join("app.db");
+    let key = tim_app::generate_store_key();
+    let config = tim_app::Config::new(&it.cluster.client_url(0), store.to_str().unwrap(), key);
+    let app = Box::pin(tim_app::Messenger::open(config)).await.unwrap();
+    let log_in = |password: &str| Box::pin(app.login("alice".to_owned(), password.to_owned()));
+    let refused = log_in("wrong").await.unwrap_err().to_string();
+    assert!(refused.contains("password is wrong"), "{refused}");
+    log_in("secret").await.unwrap();
+    for (name, expected) in [
+        ("own", own["room"].as_str()),
+        ("foreign", None),
+        ("missing", None),
+    ] {
+        let found = Box::pin(app.find_room(name.to_owned())).await.unwrap();
+        assert_eq!(found.as_deref(), expected, "{name}");
+    }
+    app.close().await;
 }

@@ -48,10 +48,23 @@ pub(crate) enum Policy {
     /// As [`Self::Strict`], and the limits on rooms, members, invitations and friend requests are very low.
     /// Users cannot erase other people's messages.
     Tight,
+    /// As [`Self::Plain`], with the reach of `security.profile = "app"`.
+    Assigned,
 }
 
+/// The seeds from here on have [`Policy::Assigned`].
+pub(crate) const FIRST_ASSIGNED_SEED: u64 = 1_000_000;
+
 impl Policy {
+    /// Whether it has a send hook, and invitations that need consent.
+    pub(crate) fn is_strict(self) -> bool {
+        matches!(self, Self::Strict | Self::Tight)
+    }
+
     pub(crate) fn of(seed: u64) -> Self {
+        if seed >= FIRST_ASSIGNED_SEED {
+            return Self::Assigned;
+        }
         [Self::Plain, Self::Strict, Self::Plain, Self::Tight][seed as usize % 4]
     }
 }

@@ -2,7 +2,7 @@
 //! allowed or a refused form of an action would check nothing about it.
 
 use crate::model::QUICK_SEEDS;
-use crate::model::action::{Action, Policy, Request};
+use crate::model::action::{Action, FIRST_ASSIGNED_SEED, Policy, Request};
 use crate::model::generator::{self, STEPS};
 use crate::model::state::Model;
 use std::collections::BTreeSet;
@@ -12,6 +12,7 @@ use std::ops::Range;
 pub(crate) const CLUSTER_SEEDS: &[u64] = &[
     1952, 1641, 55, 545, 314, 1086, 1672, 1847, 962, 1975, 871, 1925, 1711, 1993, 1967, 1964,
 ];
+pub(crate) const ASSIGNED_SEEDS: &[u64] = &[1_000_000];
 pub(crate) const LINKED_SEEDS: &[u64] = &[1889, 637];
 pub(crate) const CUT_SEEDS: &[u64] = &[1105, 1909, 1717, 1857, 1613];
 
@@ -35,6 +36,10 @@ fn cases(seed: u64, first_step: usize) -> BTreeSet<Case> {
         if model.policy == Policy::Tight && next.is_err() && unlimited.after(marker, action).is_ok() {
             let words = name.split(|c: char| !c.is_alphabetic());
             seen.extend(words.map(|word| (format!("Limit:{word}"), false)));
+        }
+        if model.policy == Policy::Assigned && next.is_ok() != unlimited.after(marker, action).is_ok() {
+            let words = name.split(|c: char| !c.is_alphabetic());
+            seen.extend(words.map(|word| (format!("Reach:{word}"), next.is_ok())));
         }
         model = next.unwrap_or(model);
     }
@@ -89,6 +94,19 @@ fn default_seeds_cover_every_action_both_ways() {
         CANDIDATES,
         |seed| cases(seed, 1),
         &(&allowed | &wanted(actions, false)) | &wanted("Limit:AddFriend Limit:Add Limit:Join", false),
+    );
+}
+
+/// These are the actions whose ruling the reach changes.
+#[test]
+fn assigned_seeds_cover_what_the_reach_allows_and_refuses() {
+    let refused =
+        "Reach:AddFriend Reach:Join Reach:Add Reach:CreateLink Reach:Block Reach:BlockRoom Reach:Ban";
+    require(
+        ASSIGNED_SEEDS,
+        CANDIDATES.map(|seed| FIRST_ASSIGNED_SEED + seed),
+        |seed| cases(seed, 1),
+        &wanted(refused, false) | &wanted("Reach:Stream Reach:Type Reach:Burn Follow", true),
     );
 }
 

@@ -36,7 +36,7 @@ impl Driver<'_> {
     /// Returns the text that a client sends in a message or an edit.
     pub(crate) fn content(&self, marker: Marker) -> String {
         match self.subject.policy {
-            Policy::Plain => text(marker),
+            Policy::Plain | Policy::Assigned => text(marker),
             Policy::Strict | Policy::Tight => text(marker) + &text(CENSORED),
         }
     }

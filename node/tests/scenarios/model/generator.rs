@@ -34,6 +34,7 @@ pub(crate) fn history(seed: u64) -> Vec<Step> {
         let ending = generator.ending(marker);
         let action = ending.or(repeated.map(|(_, action)| *action));
         let action = action.unwrap_or_else(|| generator.action(marker));
+        let action = generator.through_backend(action);
         match generator.model.after(marker, action) {
             Ok(next) => {
                 generator.stream = generator.stream.or(next.stream);
@@ -142,6 +143,16 @@ impl Generator {
     pub(crate) fn action_in(&mut self, model: &Model, marker: Marker) -> Action {
         self.model.clone_from(model);
         self.action(marker)
+    }
+
+    /// With [`Policy::Assigned`], the backend makes half of the requests for a relation.
+    fn through_backend(&mut self, action: Action) -> Action {
+        match action.by_backend() {
+            Some(call) if self.model.policy == Policy::Assigned && self.below(2) == 0 => {
+                Action::Api(Role::Admin, call)
+            }
+            _ => action,
+        }
     }
 
     fn skew(&mut self, sites: usize) -> Action {

@@ -2,7 +2,8 @@
 //!
 //! A seeded backend changes rooms and friendships. After each change, every user tries to write to every
 //! other and to read its profile, and must succeed exactly if the model allows it. The sweep in
-//! [`super::tenants`] tries all other operations on strangers.
+//! [`super::tenants`] tries all other operations on strangers, and the main model has these rules for
+//! rooms with founders.
 
 use super::seeds_or;
 use super::tenants::exchange::{self, Frames};
@@ -151,6 +152,21 @@ async fn run(seed: u64) -> BTreeSet<(bool, bool)> {
         let response = send(&mut clients[user], target, request).await;
         assert!(response.to_string().contains("accounts.reach"), "{response}");
     }
+    // A foreign room is like a missing one, and no remedy is a request from above.
+    let outsider = api(&it, "PUT", "/accounts/name:outsider", json!({})).await;
+    let mut refusals = Vec::new();
+    for (kind, field, id) in [
+        (3, "roomTid", &room["room"]),
+        (3, "roomTid", &outsider["account"]),
+        (2, "toTid", &outsider["account"]),
+    ] {
+        let message = json!({"msType": kind, "odType": 1, field: {"node": id}, "dataString": "hello"});
+        let response = send(&mut clients[2], "90", message).await;
+        let info = response.field("/error/info").unwrap().to_string();
+        assert!(info.contains("backend") && !info.contains("rtype"), "{response}");
+        refusals.push(info);
+    }
+    assert_eq!(refusals[0], refusals[1]);
     seen
 }
 

@@ -1,6 +1,8 @@
 //! Compares the responses to reads with the model.
 
-use crate::model::action::{Chat, DEVICES, Device, Marker, PRIVATE, Request, RoomRequest, USERS, User};
+use crate::model::action::{
+    Chat, DEVICES, Device, Marker, PRIVATE, Policy, Request, RoomRequest, USERS, User,
+};
 use crate::model::checker::{Checked, Checker, Violation, check};
 use crate::model::driver::{markers, text};
 use crate::model::frames::needle;
@@ -151,6 +153,15 @@ impl Checker<'_> {
                     is_described,
                 )
             });
+            if model.policy == Policy::Assigned && !room.members.contains(&user) {
+                let has_visited = model.visited.contains(&(user, Chat::Room(number)));
+                check!(
+                    has_visited || found.is_none(),
+                    "details of a foreign room",
+                    "{found:?}"
+                );
+                continue;
+            }
             // A private room's details are for its members and invitees.
             let expected = (!room.has_ended).then(|| match model.listing(user, Chat::Room(number)) {
                 None if number == PRIVATE => (None, BTreeSet::new(), false),

@@ -4,6 +4,7 @@ mod admin;
 mod delegation;
 mod limits;
 mod messages;
+mod reach;
 mod rewinds;
 mod rooms;
 
@@ -11,7 +12,7 @@ pub(crate) use admin::least_role;
 pub(crate) use limits::{MEMBERS_MAX, PER_ACCOUNT_MAX};
 
 use crate::model::action::{
-    Action, Call, Chat, Device, Marker, Policy, Request, RoomRequest, Text, User, is_offensive,
+    Action, Call, Chat, Device, Marker, Request, RoomRequest, Text, User, is_offensive,
 };
 use crate::model::state::{Credential, Model, Relation, Stored};
 use std::collections::BTreeSet;
@@ -67,12 +68,14 @@ impl Model {
         let ruling = next.act(marker, action);
         only_if(ruling != Err(Skipped))?;
         require(!(is_moderated(action) && self.hook_refuses(marker)))?;
+        self.check_reach(action)?;
         ruling?;
         self.check_limits(&next, action)?;
         if let Action::As(user, _, request) = action {
             next.close_side_doors(self, marker, user, request)?;
         }
         next.end_delegations(marker, action);
+        next.record_acquaintances();
         // A streamed message is discarded when its writer loses the permission.
         next.stream = next
             .stream
@@ -101,7 +104,7 @@ impl Model {
     }
 
     fn hook_refuses(&self, marker: Marker) -> bool {
-        self.policy != Policy::Plain && is_offensive(marker)
+        self.policy.is_strict() && is_offensive(marker)
     }
 
     /// Only [`Request::Abandon`] closes a writer's connection.

@@ -2,7 +2,7 @@
 //! one causes none.
 
 use crate::model::action::{
-    Action, Call, Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, Text, USERS, User,
+    Action, Call, Chat, Device, Marker, Request, RoomNumber, RoomRequest, Text, USERS, User,
 };
 use crate::model::state::{Listing, Model, Relation, Stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,7 +61,7 @@ impl Expected {
             Action::Api(_, Call::AcceptFor(room, user)) => {
                 Some((user, Request::In(room, RoomRequest::Accept)))
             }
-            Action::Api(_, Call::Pipe(user, chat)) if after.policy == Policy::Plain => {
+            Action::Api(_, Call::Pipe(user, chat)) if !after.policy.is_strict() => {
                 expected.add(after.participants(chat), Signal::Piece(chat, user, marker), false);
                 None
             }
@@ -188,7 +188,7 @@ impl Expected {
         };
         let old = audience(before);
         let new = audience(after);
-        let has_pieces = after.policy == Policy::Plain;
+        let has_pieces = !after.policy.is_strict();
         if has_pieces {
             self.add(old.iter().copied(), Signal::Piece(chat, writer.0, id), false);
             self.add(&new - &old, Signal::Piece(chat, writer.0, id), true);

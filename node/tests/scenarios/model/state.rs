@@ -193,6 +193,8 @@ pub(crate) struct Model {
     /// The step at which a user last joined a room.
     pub(crate) joined: BTreeMap<(User, Chat), Marker>,
     pub(crate) deleted: BTreeSet<User>,
+    /// With [`Policy::Assigned`], the conversations in which each user has ever had a place.
+    pub(crate) visited: BTreeSet<(User, Chat)>,
 }
 
 impl Model {
@@ -202,11 +204,13 @@ impl Model {
             members: [founder].into(),
             ..Room::default()
         });
-        Self {
+        let mut model = Self {
             policy,
             rooms,
             ..Self::default()
-        }
+        };
+        model.record_acquaintances();
+        model
     }
 
     pub(crate) fn are_friends(&self, one: User, other: User) -> bool {

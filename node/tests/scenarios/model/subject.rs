@@ -203,6 +203,10 @@ async fn configuration(policy: Policy, webhooks: u16, secret: &Path) -> String {
     };
     let strict = match policy {
         Policy::Plain => String::new(),
+        Policy::Assigned => {
+            "[accounts]\nreach = \"assigned\"\nallow_non_friend_messages = true\nfind_by_name = false\n"
+                .to_owned()
+        }
         Policy::Strict | Policy::Tight => format!(
             "{limits}[rooms]\ninvitations_need_consent = true\n{invitations}\
              [send_hook]\nurl = \"http://127.0.0.1:{}/\"\nsecret_file = {secret:?}\n",

@@ -32,7 +32,7 @@ async fn idle_node_with_bots_sends_at_most_two_statements_a_second() {
     for number in 0..3 {
         let created = service
             .accounts
-            .create_bot(format!("bot{number}"), None, &TimUserBean::default())
+            .create_bot(format!("bot{number}"), None, &TimUserBean::default(), None)
             .await;
         let bot = created.unwrap().0;
         let url = format!("http://127.0.0.1:{}/hook", endpoint.port);

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod credentials;
+mod idempotency;
 mod openapi;
 mod requests;
 mod server_api;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tim_client::Event;
 use tim_client::wire::TimUserBean;
+use tim_client::wire::extension::profile::{DEACTIVATED, HANDLE};
 
 use super::{Link, retry};
 use crate::complete::Profile;
@@ -63,8 +64,11 @@ impl Link {
 }
 
 fn profile(account: String, bean: TimUserBean) -> Profile {
+    let attested = |key: &str| bean.extend.as_ref()?.get(key).cloned();
     Profile {
         account,
+        handle: attested(HANDLE).unwrap_or_default(),
+        is_deactivated: attested(DEACTIVATED).is_some(),
         is_bot: bean.is_bot(),
         is_deleted: bean.is_deleted(),
         name: bean.nick_name.unwrap_or_default(),

@@ -271,6 +271,16 @@ impl Messenger {
         self.or_stored(Kind::Room, room, fetched).await
     }
 
+    /// Returns the ID of the room that the app's backend has declared as `name`, if this account is a member.
+    pub async fn find_room(&self, name: String) -> Result<Option<String>> {
+        let request = |client: Client| async move { client.request_room_by_name(&name).await };
+        let mut responses = self.core.link()?.exchange(request).await?.into_iter();
+        Ok(responses.find_map(|event| match event {
+            Event::Nodes(nodes) => nodes.roommap?.into_keys().next(),
+            _ => None,
+        }))
+    }
+
     /// Changes a room that this account leads. After an error, some of the changes may have been made.
     pub async fn update_room(&self, room: String, change: RoomChange) -> Result<()> {
         let client = self.core.link()?.client().clone();

@@ -9,8 +9,8 @@ use super::relations::{Combined, END, Halves};
 use super::restrictions::Resolved;
 use super::{Obstacle, Restrictions, Role, Settings, Unread, Verdict};
 use crate::conversation::{
-    Applied, MAX_MANAGERS, Mandates, QuietRuns, Relation, Room, RoomCreation, RoomMember, RoomProfile,
-    RoomSettings, Standing,
+    Applied, Declaration, MAX_MANAGERS, Mandates, QuietRuns, Relation, Room, RoomCreation, RoomMember,
+    RoomProfile, RoomSettings, Standing,
 };
 use crate::id::{AccountId, ContentHash, Seq};
 
@@ -98,6 +98,15 @@ impl Decider {
     ) -> Verdict {
         let mark = fingerprint(wanted.private, founder, &wanted.profile);
         let before = self.found.state.room.clone();
+        let declaration =
+            Declaration::claimed_by(&wanted.profile).filter(|_| *founder == AccountId::system());
+        // The owner of a declared room never changes, and no other room gets one.
+        if before
+            .as_deref()
+            .is_some_and(|room| room.declaration() != declaration)
+        {
+            return Verdict::Kept;
+        }
         let imported = before.as_deref().and_then(|room| self.imported_settings(room));
         match before.as_deref().map(fingerprint_of) {
             Some(present) if present == mark && imported.unwrap_or(0) == settings.bits() => {
@@ -135,7 +144,12 @@ impl Decider {
             standing: Standing::MEMBER,
             is_manager: false,
         };
-        self.set(room, founder, status);
+        if declaration.is_some() {
+            self.found.state.room = Some(Arc::new(room));
+            self.is_changed = true;
+        } else {
+            self.set(room, founder, status);
+        }
         match before {
             Some(_) => Verdict::Updated,
             None => Verdict::Created,
@@ -221,9 +235,13 @@ impl Decider {
             return Verdict::Kept;
         }
         let joins = wanted.standing.is_member() && !present.standing.is_member();
+        let is_declared = room.declaration().is_some();
+        let is_plain =
+            !wanted.is_manager && [Standing::MEMBER, Standing::default()].contains(&wanted.standing);
         let verdict = match self.found.obstacle {
             Some(obstacle) => Verdict::Refused(obstacle),
-            None if room.is_mirror() => Verdict::Refused(Obstacle::Mirror),
+            None if is_declared && !is_plain => Verdict::Refused(Obstacle::Declared),
+            None if room.is_mirror() && !is_declared => Verdict::Refused(Obstacle::Mirror),
             None if is_contradictory => Verdict::Refused(Obstacle::Contradiction),
             None if is_founder => Verdict::Refused(Obstacle::Founder),
             None if joins && room.members >= self.rules.members_max => Verdict::Refused(Obstacle::RoomFull),

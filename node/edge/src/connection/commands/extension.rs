@@ -173,6 +173,6 @@ impl Call {
         edge.runtime
             .metrics
             .request_answered(self.policy.name, self.since, error_type, self.span.context());
-        frame.unwrap_or_else(|refusal| refusal.response(self.id, encoding))
+        frame.unwrap_or_else(|refusal| refusal.advised(&edge.runtime.config).response(self.id, encoding))
     }
 }

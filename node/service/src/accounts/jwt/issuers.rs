@@ -3,9 +3,13 @@
 use super::{Tokens, verify};
 use crate::tenants::settings::PerTenant;
 use std::sync::Arc;
+use std::time::Duration;
 use tim_config::NodeConfig;
 use tim_core::tenant::Tenant;
 use tim_node_runtime::health::HealthRegistry;
+use tim_node_runtime::periodic::Periodic;
+
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Each issuer has its own keys, lock and connections, so that its outage affects no other.
 #[derive(Debug)]
@@ -18,6 +22,32 @@ impl Issuers {
             let jwt = entry.jwt.as_ref()?;
             Some(Tokens::new(jwt, Some(tenant.clone()), Arc::clone(health)))
         }))
+    }
+
+    fn with_files(&self) -> Vec<&Tokens> {
+        self.0
+            .all()
+            .flatten()
+            .filter(|tokens| tokens.has_file())
+            .collect()
+    }
+
+    pub(crate) fn has_files(&self) -> bool {
+        !self.with_files().is_empty()
+    }
+
+    /// Reports unusable key files before a login needs them, until the process ends.
+    #[crate::boxed]
+    pub(crate) async fn check_files(&self, health: &HealthRegistry) {
+        let check = || async move {
+            for tokens in self.with_files() {
+                tokens.check_file().await;
+            }
+            Ok(())
+        };
+        Periodic::new(health, "issuer key files", FILE_CHECK_INTERVAL)
+            .run(check)
+            .await;
     }
 
     /// Returns the only issuer that may log in to a domain.

@@ -209,6 +209,21 @@ impl Tokens {
         self.store.lock().usable(now).ok_or(Denied::NoKeys)
     }
 
+    /// Returns whether its keys come from a file.
+    fn has_file(&self) -> bool {
+        self.config.jwks_url.is_empty() || !self.config.secret_file.as_os_str().is_empty()
+    }
+
+    /// Reports whether the file of its keys is usable. It does not fill the cache.
+    async fn check_file(&self) {
+        if self.config.revocations.contains(self.grant()) || self.required_claims().is_err() {
+            return;
+        }
+        let problem = self.read().await.err();
+        let problem = problem.map(|reason| Report::new(&causes::ISSUER_KEYS_UNREADABLE, reason));
+        self.health.observe(self.component.clone(), Effect::Told, problem);
+    }
+
     async fn read(&self) -> Result<Known, String> {
         let config = &self.config;
         if !config.secret_file.as_os_str().is_empty() {

@@ -4,6 +4,7 @@ use super::{Batch, created_ns};
 use crate::accounts::LoginName;
 use crate::accounts::bulk::{self, DEACTIVATED_UNTIL_MS, Wanted};
 use crate::import::resolver::{Known, Stop};
+use crate::names::NAME_BYTES_MAX;
 use crate::tenants::limits::require_listed;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
@@ -86,6 +87,16 @@ impl Batch<'_> {
         let domain = name
             .domain()
             .or(existing.as_ref().and_then(|account| account.domain.as_deref()));
+        if let Some(declared) = &record.declared_name {
+            let derived = self.importer.accounts.named(declared, domain.unwrap_or_default());
+            if declared.len() > NAME_BYTES_MAX
+                || record.bot
+                || !derived.is_ok_and(|derived| derived.id == name.id)
+            {
+                let reason = "declaredName: it is not the name of this user; leave it as exported";
+                return Err(reason.to_owned().into());
+            }
+        }
         for identity in bulk::identities(&record, domain.unwrap_or_default())? {
             self.identities.push((name.id.clone(), identity));
         }

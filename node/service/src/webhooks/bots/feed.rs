@@ -3,10 +3,11 @@
 use super::backlog::{Backlog, Queued};
 use super::hexadecimal;
 use super::watch::{Watch, Watches};
+use crate::names;
 use crate::outbox::pause;
 use crate::tim::stored_message;
-use crate::webhooks::body;
 use crate::webhooks::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal};
+use crate::webhooks::{body, details};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -372,7 +373,21 @@ impl Feed {
             );
             events.push(event);
         }
+        details::or_truncated(self.add_names(&mut events).await)?;
         Ok(events)
+    }
+
+    #[crate::boxed]
+    async fn add_names(&self, events: &mut [Value]) -> Result<(), Report> {
+        let runtime = &self.runtime;
+        let mut tenant = None;
+        if runtime.config.tenants.enabled {
+            tenant = Some(runtime.tenant_of(&self.bot).await?.unwrap_or_default());
+        }
+        if names::are_included(runtime, tenant.as_ref()) {
+            names::add_names(runtime, events, tenant.as_ref()).await?;
+        }
+        Ok(())
     }
 
     /// Returns the request's size. An event that is too large for the endpoint is sent again without its

@@ -3,7 +3,7 @@
 
 use tim_core::id::Epoch;
 
-use super::{TokenRow, find, lock_token, write_token};
+use super::{TokenChange, TokenRow, find, lock_token, write_token};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::store::Database;
@@ -41,6 +41,28 @@ pub async fn count_up(
                 write_token(transaction, counter.id, row(sum), version).await?;
             }
             Ok(earlier)
+        })
+        .await
+}
+
+/// Changes a row under its lock, and returns it as it is afterwards. A missing row is created as an empty one
+/// that has expired. `change` may run more than once.
+pub async fn change_or_create(
+    database: &Database,
+    epoch: Epoch,
+    id: &[u8],
+    change: &TokenChange<'_>,
+) -> Result<TokenRow, StoreError> {
+    let empty = || TokenRow::unused(&[], 0);
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction.admit_one(id, epoch, Access::Write).await?;
+            write_token(transaction, id, empty(), 0).await?;
+            let (mut row, version) = lock_token(transaction, id).await?.unwrap_or((empty(), 0));
+            if change(&mut row) {
+                write_token(transaction, id, row.clone(), version).await?;
+            }
+            Ok(row)
         })
         .await
 }

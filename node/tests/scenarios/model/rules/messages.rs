@@ -106,7 +106,7 @@ impl Model {
             Some(room) if !room.may_speak(user) || !room.members.contains(&peer) => Err(Code(4105)),
             Some(_) if self.blocks(peer, user) => Err(Code(4110)),
             Some(_) => Ok(()),
-            None => require(peer == user || self.are_friends(user, peer)),
+            None => require(peer == user || self.may_message(user, peer)),
         }
     }
 
@@ -169,7 +169,7 @@ impl Model {
         let may_burn = request == Request::Burn(target)
             && chat
                 .peer_of(user)
-                .is_some_and(|peer| self.are_friends(user, peer));
+                .is_some_and(|peer| self.may_message(user, peer));
         let missing = if may_burn { NoSuchMessage } else { Refused };
         let message = self.messages.get(&target).ok_or(missing)?;
         let author = message.author;
@@ -179,7 +179,7 @@ impl Model {
                 let is_welcome = message.within.is_some() && !self.blocks(author, user);
                 require(
                     chat.peer_of(user) == Some(author)
-                        && (author == user || is_welcome || self.are_friends(user, author)),
+                        && (author == user || is_welcome || self.may_message(user, author)),
                 )
             }
             _ if message.is_by(user) => Ok(()),

@@ -49,6 +49,7 @@ impl Model {
             wakeable: _,
             deleted: _,
             reports: _,
+            visited: _,
         } = earlier;
         match chat {
             Chat::Room(room) => self.rooms[room].clone_from(&rooms[room]),

@@ -2,7 +2,7 @@
 
 use super::Denial::{Refused, Skipped};
 use super::{Ruling, only_if, require};
-use crate::model::action::{Chat, Marker, OPEN, Policy, RoomNumber, RoomRequest, Setting, Text, User};
+use crate::model::action::{Chat, Marker, OPEN, RoomNumber, RoomRequest, Setting, Text, User};
 use crate::model::state::{Link, Model, Switch};
 use std::collections::BTreeSet;
 
@@ -44,8 +44,7 @@ impl Model {
             !room.blockers.contains(&target) && !self.blocks(target, user) && !self.deleted.contains(&target),
         )?;
         require(target != user && !room.members.contains(&target) && !room.is(Setting::Closed))?;
-        if self.policy == Policy::Plain || self.are_friends(user, target) || room.applicants.contains(&target)
-        {
+        if !self.policy.is_strict() || self.are_friends(user, target) || room.applicants.contains(&target) {
             self.admit(marker, (target, number));
             self.store(marker, user, [user, target].into());
         } else if !room.invited.contains_key(&target) {

@@ -204,7 +204,7 @@ impl Sweep {
         }
     }
 
-    /// A request that names a stranger or a foreign room fails, or treats it like a missing one.
+    /// A request that names a stranger or a foreign room treats it like a missing one.
     async fn probe_reach(&mut self, line: &Line) {
         if line.actor == "api" {
             return;
@@ -213,13 +213,7 @@ impl Sweep {
         // The backend hands out links. The profile disables virtual rooms and the lookup of names.
         ids.retain(|name| self.missing.contains_key(*name) && !["link", "vroom", "domain"].contains(name));
         for names in ids.chunks(1).chain((ids.len() > 1).then_some(ids.as_slice())) {
-            let foreign = select(&self.other.values, names);
-            if Box::pin(self.own.send(line.actor, line.request, &foreign))
-                .await
-                .is_success()
-            {
-                Box::pin(self.cross(line, names)).await;
-            }
+            Box::pin(self.cross(line, names)).await;
         }
         // It may fail, but later lines need the values of those that succeed.
         let own = Box::pin(self.own.send(line.actor, line.request, &Values::new())).await;

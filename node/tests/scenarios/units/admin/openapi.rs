@@ -58,6 +58,19 @@ fn every_reference_resolves() {
     }
 }
 
+/// utoipa describes an inlined field that has its own comment as an object, whatever its type.
+#[test]
+fn no_field_has_two_types() {
+    let document = described();
+    for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
+        for (field, schema) in schema["properties"].as_object().into_iter().flatten() {
+            let parts = schema["allOf"].as_array().into_iter().flatten();
+            let types = BTreeSet::from_iter(parts.filter_map(|part| part["type"].as_str()));
+            assert!(types.len() < 2, "{name}.{field}: {types:?}");
+        }
+    }
+}
+
 /// The names that the extractors need not check. The handler filters `accounts`, the service checks `members`
 /// and the `token` of a link, and `mentions` reach only the readers of a message.
 const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \

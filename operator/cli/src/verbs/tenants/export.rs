@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write as _;
 use tim_catalogue::command_line::TENANT_JOB_STOPPED;
-use tim_import_format::{Attachment, VERSION};
+use tim_import_format::{Attachment, Id, VERSION};
 
 /// Output of `tim tenants export`. The counts include those of the interrupted runs that it has resumed.
 #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -59,7 +59,7 @@ struct Line {
     id: Option<String>,
     from: Option<String>,
     to: Option<String>,
-    room: Option<String>,
+    room: Option<Id>,
     file: Option<Attachment>,
 }
 
@@ -155,8 +155,8 @@ impl Export<'_> {
         }
         if state.version.is_none() {
             self.terminal.message(
-                "warning: format 2 has no unread messages, mutes, hidden or cleared history, or edit times; \
-                 to keep them, pass --format-version 3",
+                "warning: format 2 has no unread messages, mutes, hidden or cleared history, edit times or \
+                 declared names; to keep them, pass --format-version 4",
             );
         }
         let progress = Progress::new(
@@ -217,13 +217,18 @@ impl Export<'_> {
 
     async fn download(&self, line: &Line, mut file: File) -> Outcome<()> {
         let is_direct = line.to.is_some();
+        let (room, domain) = match line.room.as_ref().filter(|_| !is_direct) {
+            Some(Id::Name { name, domain }) => (Some(format!("name:{name}")), Some(domain.as_str())),
+            other => (other.map(Id::to_string), None),
+        };
         let mut written = 0_usize;
         loop {
             let offset = written.to_string();
             let query = [
                 ("account", line.from.as_deref().filter(|_| is_direct)),
                 ("peer", line.to.as_deref()),
-                ("room", line.room.as_deref().filter(|_| !is_direct)),
+                ("room", room.as_deref()),
+                ("domain", domain),
                 ("number", line.id.as_deref()),
                 ("offset", Some(offset.as_str())),
             ];

@@ -1,0 +1,121 @@
+//! The state of the requests that share an idempotency key. It does no I/O.
+//!
+//! An attempt claims the key with a lease, which it renews while it runs. After a failure or a crash, a repeat
+//! takes the key over.
+
+use serde::{Deserialize, Serialize};
+use tim_store::TokenRow;
+
+/// How long a response is kept at most.
+pub const KEPT_MS: i64 = 86_400_000;
+pub const LEASE_MS: i64 = 15_000;
+
+/// One execution of a request.
+#[derive(Debug, Clone, Copy)]
+pub struct Attempt {
+    /// Random.
+    pub id: u64,
+    /// A keyed hash of the request's body.
+    pub body: [u8; 32],
+}
+
+/// Times are in Unix milliseconds.
+#[derive(Debug, Serialize, Deserialize)]
+struct Record {
+    attempt: u64,
+    body: [u8; 32],
+    /// When the first attempt with this body began.
+    begun_ms: i64,
+    lease_end_ms: i64,
+    /// Encrypted, in base64.
+    response: Option<String>,
+}
+
+/// What an attempt finds in a row that it has tried to claim.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Claim {
+    /// It may run. An earlier attempt may have taken effect in part since `begun_ms`.
+    Own {
+        begun_ms: i64,
+    },
+    /// Another attempt is running.
+    Busy,
+    Done {
+        response: String,
+    },
+    /// A request with another body has succeeded.
+    OtherBody,
+}
+
+impl Record {
+    fn of(row: &TokenRow) -> Option<Self> {
+        serde_json::from_slice(&row.owner).ok()
+    }
+
+    fn store(&self, row: &mut TokenRow) -> bool {
+        // Serialising plain data cannot fail.
+        row.owner = serde_json::to_vec(self).unwrap_or_default();
+        true
+    }
+}
+
+/// The methods that change a row return whether they did. Each is safe to repeat.
+impl Attempt {
+    pub fn claim(self, row: &mut TokenRow, now_ms: i64) -> bool {
+        let earlier = Record::of(row).filter(|_| row.expires_ms > now_ms);
+        let is_taken = |record: &Record| record.response.is_some() || record.lease_end_ms > now_ms;
+        if earlier.as_ref().is_some_and(is_taken) {
+            return false;
+        }
+        let equal = earlier.filter(|record| record.body == self.body);
+        row.expires_ms = now_ms + KEPT_MS;
+        let record = Record {
+            attempt: self.id,
+            body: self.body,
+            begun_ms: equal.map_or(now_ms, |record| record.begun_ms),
+            lease_end_ms: now_ms + LEASE_MS,
+            response: None,
+        };
+        record.store(row)
+    }
+
+    /// Interprets the row after [`Self::claim`].
+    pub fn outcome(self, row: &TokenRow) -> Claim {
+        let Some(record) = Record::of(row) else {
+            return Claim::Busy;
+        };
+        match record.response {
+            Some(response) if record.body == self.body => Claim::Done { response },
+            Some(_) => Claim::OtherBody,
+            None if record.attempt == self.id => Claim::Own {
+                begun_ms: record.begun_ms,
+            },
+            None => Claim::Busy,
+        }
+    }
+
+    /// Sets the end of the lease, unless another attempt has taken over. An end in the past releases the key.
+    pub fn lease_until(self, row: &mut TokenRow, lease_end_ms: i64) -> bool {
+        let own = Record::of(row).filter(|record| record.attempt == self.id);
+        own.is_some_and(|own| Record { lease_end_ms, ..own }.store(row))
+    }
+
+    /// Frees the key and lets the row expire, after a refusal that has changed nothing.
+    pub fn discard(self, row: &mut TokenRow) -> bool {
+        let is_own = self.lease_until(row, 0);
+        if is_own {
+            row.expires_ms = 0;
+        }
+        is_own
+    }
+
+    /// Keeps the response until `expires_ms` at most, unless another attempt has taken over.
+    pub fn finish(self, row: &mut TokenRow, response: &str, expires_ms: i64) -> bool {
+        let Some(mut own) = Record::of(row).filter(|record| record.attempt == self.id) else {
+            return false;
+        };
+        own.response = Some(response.to_owned());
+        row.expires_ms = row.expires_ms.min(expires_ms);
+        own.store(row)
+    }
+}

@@ -1,0 +1,72 @@
+//! The state of the requests that share an idempotency key.
+
+use tim_node_admin::internals::{Attempt, Claim, KEPT_MS, LEASE_MS};
+use tim_store::TokenRow;
+
+fn attempt(id: u64, body: u8) -> Attempt {
+    Attempt { id, body: [body; 32] }
+}
+
+fn empty() -> TokenRow {
+    TokenRow {
+        owner: Vec::new(),
+        expires_ms: 0,
+        used: false,
+    }
+}
+
+fn claim(attempt: Attempt, row: &mut TokenRow, now_ms: i64) -> Claim {
+    attempt.claim(row, now_ms);
+    attempt.outcome(row)
+}
+
+#[test]
+fn repeat_takes_over_only_after_the_lease_and_the_first_attempt_then_changes_nothing() {
+    let mut row = empty();
+    let [first, second] = [1, 2].map(|id| attempt(id, 0));
+    for now_ms in [1, 2] {
+        assert_eq!(claim(first, &mut row, now_ms), Claim::Own { begun_ms: 1 });
+    }
+    first.lease_until(&mut row, 2 * LEASE_MS);
+    assert_eq!(claim(second, &mut row, 2 * LEASE_MS - 1), Claim::Busy);
+    assert_eq!(claim(second, &mut row, 2 * LEASE_MS), Claim::Own { begun_ms: 1 });
+    let before = row.clone();
+    first.finish(&mut row, "late", 0);
+    first.lease_until(&mut row, 0);
+    first.discard(&mut row);
+    assert_eq!(row, before);
+}
+
+#[test]
+fn only_an_equal_request_continues_a_failed_one() {
+    for (body, is_refused, begun_ms) in [(0, false, 1), (1, false, 2), (0, true, 2)] {
+        let mut row = empty();
+        let first = attempt(1, 0);
+        claim(first, &mut row, 1);
+        if is_refused {
+            first.discard(&mut row);
+        } else {
+            first.lease_until(&mut row, 0);
+        }
+        assert_eq!(claim(attempt(2, body), &mut row, 2), Claim::Own { begun_ms });
+    }
+}
+
+#[test]
+fn response_is_kept_for_a_day_or_until_its_secret_expires() {
+    for (secret_end_ms, end_ms) in [(i64::MAX, KEPT_MS), (500, 500)] {
+        let mut row = empty();
+        claim(attempt(1, 0), &mut row, 0);
+        attempt(1, 0).finish(&mut row, "response", secret_end_ms);
+        let response = "response".to_owned();
+        assert_eq!(
+            claim(attempt(2, 0), &mut row, end_ms - 1),
+            Claim::Done { response }
+        );
+        assert_eq!(claim(attempt(3, 1), &mut row, end_ms - 1), Claim::OtherBody);
+        assert_eq!(
+            claim(attempt(4, 0), &mut row, end_ms),
+            Claim::Own { begun_ms: end_ms }
+        );
+    }
+}
