@@ -205,7 +205,7 @@ images_tier() {
 style_tier() {
     step "format" cargo fmt --all --check
     step "lets and comments in Rust" e2e/check_style.py
-    step "shellcheck" shellcheck .ci/run .cargo/rustc e2e/{test-all.sh,build-*,check-telemetry,failures,install-*,release/*,images/{check,compile,compose,mirror,quick},kubernetes/{run,demo},push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
+    step "shellcheck" shellcheck .ci/run .cargo/rustc e2e/{test-all.sh,api/check-openapi,build-*,check-telemetry,failures,install-*,release/*,images/{check,compile,compose,mirror,quick},kubernetes/{run,demo},push/install,expo/check} e2e/cluster/provisioner examples/public-host/tim-certificate node/{testing/fuzz/run,clients/e2ee/wasm/generate}
     step "workflows" actionlint .github/workflows/*.yaml
     step "version" e2e/release/sync-version --check
     step "biome" e2e/browser/node_modules/.bin/biome ci --error-on-warnings --colors=off
