@@ -15,6 +15,7 @@ from benchmarks.aged import JOBS, JOBS_BESIDE, aged
 from benchmarks.app import app
 from benchmarks.app_load import CLIENTS
 from benchmarks.clusters import clusters
+from benchmarks.declarations import declarations
 from benchmarks.deployment import THREADS_MAX
 from benchmarks.direct import WORKLOADS, direct
 from benchmarks.distant_sites import distant_sites
@@ -113,6 +114,9 @@ def add_node_parts(add: AddParser) -> None:
     pace.add_argument("--window", type=positive, default=32, help="messages in flight")
     pace.add_argument("--rate", type=positive, help="messages/s")
     add(history, "read pages of history", builds, database)
+    part = add(declarations, "declare users and a room on PostgreSQL, and compare with tim bulk-import", builds)
+    part.add_argument("--users", type=positive, default=10_000, help="that each run creates in both ways")
+    part.add_argument("--members", type=positive, default=1_000, help="of the room")
     part = add(syncs, "measure the CPU time of idle SDK sessions", builds)
     part.add_argument("--sessions", type=positive, default=16_000, help="that are idle")
     part.add_argument("--conversations", type=positive, default=50, help="of each idle session")
