@@ -48,6 +48,8 @@ pub struct SessionEntry {
     /// The login time in Unix milliseconds. It is always later than those of the account's sessions that its
     /// node knew of.
     pub logged_in_ms: u64,
+    /// Replaces [`DeviceLimits::per_account`] unless it is 0. A guest has the limit of its home.
+    pub sessions_max: u8,
     /// Set for a session in another data centre. `node` is then the gateway that imported it, and `session`
     /// an alias.
     pub foreign: Option<Box<ForeignSession>>,

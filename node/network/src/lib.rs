@@ -32,6 +32,7 @@ pub use hosts::{ANNOUNCED_MAX, HostChange, Hosts};
 pub use identity::{Identity, Remote};
 pub use links::open_channel;
 pub use network::{Listening, Network};
+pub use partners::PartnerContact;
 pub use stream::LinkStream;
 pub use tim_peer::invitation::{Invitation, Via};
 

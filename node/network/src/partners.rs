@@ -8,15 +8,17 @@ use futures::FutureExt as _;
 use futures::future::join_all;
 use standing::Standing;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::FederationPartner;
 use tim_core::backoff::Backoff;
 use tim_core::feature::Feature;
 use tim_federation::ClusterId;
+use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_runtime::periodic::Periodic;
-use tim_proto::federation::v1::{PartnershipReply, PartnershipRequest};
+use tim_proto::federation::v1::{PartnershipReply, PartnershipRequest, StandbyCapabilities};
 use tim_status::Partner;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
@@ -31,6 +33,17 @@ pub(crate) const GRACE: Duration = Duration::from_secs(10);
 pub(crate) struct State {
     pub(crate) standings: watch::Sender<BTreeMap<ClusterId, Standing>>,
     pub(crate) wake: Notify,
+    push_apps: OnceLock<Vec<String>>,
+}
+
+/// The result of this node's calls to a partner.
+#[derive(Debug, Clone, Copy)]
+pub struct PartnerContact {
+    /// Whether the last call has failed.
+    pub has_failed: bool,
+    /// When the last successful call ended, in Unix milliseconds, or 0.
+    pub responded_ms: i64,
+    pub rewind_epoch: u64,
 }
 
 /// The memory of the task that calls the partners.
@@ -92,6 +105,42 @@ impl Network {
             .is_some_and(|offer| offer.is_storage_full)
     }
 
+    /// Returns how the last call to a partner has ended, or `None` for another cluster.
+    pub fn partner_contact(&self, cluster: ClusterId) -> Option<PartnerContact> {
+        self.settings().partner(cluster)?;
+        let standing = self.standing(cluster);
+        Some(PartnerContact {
+            has_failed: standing.failure.is_some(),
+            responded_ms: standing.responded_ms,
+            rewind_epoch: standing.offer.map_or(0, |offer| offer.rewind_epoch),
+        })
+    }
+
+    /// Returns a number that changes when a partner has lost data, or has changed what it can do for guests.
+    pub fn partner_changes(&self) -> u64 {
+        let standings = self.partners.standings.borrow();
+        standings.values().map(|standing| standing.changes).sum()
+    }
+
+    /// Sets the apps that this cluster can notify. Only the first call counts.
+    pub fn offer_push_apps(&self, apps: Vec<String>) {
+        self.partners.push_apps.get_or_init(|| apps);
+    }
+
+    /// Returns the apps that a partner can notify, or `None` unless it does so for its guests.
+    pub fn partner_push_apps(&self, cluster: ClusterId) -> Option<Vec<String>> {
+        Some(self.standing(cluster).offer?.capabilities?.push_apps)
+    }
+
+    fn capabilities(&self) -> StandbyCapabilities {
+        let files = Some(&self.runtime.config.attachments).filter(|files| files.is_enabled());
+        StandbyCapabilities {
+            file_bytes_max: files.map_or(0, |files| files.file_bytes_max),
+            quota_bytes: files.map_or(0, |files| files.quota_bytes),
+            push_apps: self.partners.push_apps.get().cloned().unwrap_or_default(),
+        }
+    }
+
     /// Returns what this cluster offers a caller.
     #[crate::boxed]
     pub async fn offer_to(&self, caller: ClusterId, has_changed: bool) -> Result<PartnershipReply, Error> {
@@ -113,6 +162,7 @@ impl Network {
                 partner.relay_port
             ))
         });
+        let follows_terms = databases.store().features().enables(Feature::DerivedAccess);
         Ok(PartnershipReply {
             is_partner: true,
             addresses: addresses.try_into().unwrap_or(u32::MAX),
@@ -120,7 +170,9 @@ impl Network {
             is_storage_full: databases.remote_storage.is_full_for(caller),
             has_client_url: self.client_url().is_some(),
             relay: relay.unwrap_or_default(),
-            limits_outages: databases.store().features().enables(Feature::DerivedAccess),
+            limits_outages: follows_terms,
+            rewind_epoch: databases.rewind_epoch(),
+            capabilities: follows_terms.then(|| self.capabilities()),
         })
     }
 
@@ -137,7 +189,9 @@ impl Network {
     fn problem(&self, standing: &Standing, partner: &FederationPartner) -> Option<String> {
         let has_limit = self.runtime.config.federation.standby_outage_seconds > 0;
         let problem = standing.problem(partner.addresses_max);
-        problem.or_else(|| standing.ignored_limit().filter(|_| has_limit))
+        problem
+            .or_else(|| standing.ignored_limit().filter(|_| has_limit))
+            .or_else(|| standing.losses(&self.capabilities()))
     }
 
     pub(crate) fn partner_statuses(&self) -> Vec<Partner> {
@@ -245,7 +299,7 @@ impl Network {
         let record = self.stored_cluster(cluster).await.ok().flatten();
         self.partners.standings.send_modify(|all| {
             let standing = all.entry(cluster).or_default();
-            standing.observe(offer);
+            standing.observe(offer, clock::wall_ms());
             standing.client_url = record
                 .map(|record| record.client_url.clone())
                 .or(standing.client_url.take());

@@ -158,6 +158,9 @@ impl Presence {
         class: Option<DeviceClass>,
         is_online: bool,
     ) -> bool {
+        if !is_online && self.addresses.is_online_at_other_host(account).await {
+            return true;
+        }
         let classes = Vec::from_iter(class.map(|class| (account, class)));
         let class = named_devices::termtyps(&self.runtime, &classes).await.pop();
         let presence = TimPresence {

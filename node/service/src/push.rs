@@ -4,6 +4,7 @@
 //! [`tim_core::push`].
 
 mod checker;
+mod guests;
 mod health;
 mod obsolete;
 mod positions;
@@ -24,6 +25,7 @@ use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::Provider;
 use tim_core::tenant::Tenant;
+use tim_node_network::Network;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::health::setting_of;
 use tim_node_runtime::log_limit::LogLimit;
@@ -45,6 +47,8 @@ pub struct Push {
     apps: PerTenant<Arc<App>>,
     /// The providers that any app has.
     providers: BTreeSet<Provider>,
+    /// Present with the section `[federation]`.
+    network: Option<Arc<Network>>,
 }
 
 /// The credentials of the cluster or of one tenant, with their own connections and limits.
@@ -134,16 +138,30 @@ impl Push {
             runtime,
             apps,
             providers,
+            network: None,
         })
+    }
+
+    /// Offers the cluster's providers to its partners.
+    pub(crate) fn in_network(self, network: Option<Arc<Network>>) -> Self {
+        if let Some(network) = &network {
+            network.offer_push_apps(self.apps.cluster.providers.apps());
+        }
+        Self { network, ..self }
     }
 
     /// Returns what an account's client needs to register, or `None` if push is off for it.
     #[crate::boxed]
     pub async fn info(&self, account: &AccountId) -> Result<Option<TimPush>, Report> {
         let app = self.app_of(account).await?;
-        Ok((self.is_enabled() && !app.limits.is_empty()).then(|| TimPush {
+        if !self.is_enabled() || app.limits.is_empty() {
+            return Ok(None);
+        }
+        // Another key would make a guest's browser replace the subscription that its home uses.
+        let home_key = self.vapid_key_of_home(account).await?;
+        Ok(Some(TimPush {
             providers: app.providers.names().into_iter().map(str::to_owned).collect(),
-            vapid_key: app.providers.vapid_key().map(str::to_owned),
+            vapid_key: home_key.or_else(|| app.providers.vapid_key().map(str::to_owned)),
         }))
     }
 

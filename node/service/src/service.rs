@@ -91,7 +91,7 @@ impl Service {
             search: Search::new(&runtime, &access, &lists),
             presence: Presence::new(&runtime, &accounts, &access, &addresses),
             events: Events::new(&runtime, &access, &addresses, &send_path.audiences),
-            push: Arc::new(push),
+            push: Arc::new(push.in_network(network.clone())),
             throttle: Arc::new(Throttle::new(&runtime.config)),
             network,
             mailboxes: Arc::new(Mailboxes::new(Arc::clone(&runtime))),

@@ -87,8 +87,8 @@ pub use tables::cursor::{Advanced, CursorAdvance};
 pub use tables::deletion::Deletion;
 pub use tables::grant::Grant;
 pub use tables::host::{
-    Claim, Confirmation, Guest, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, Owner, QueuingChange,
-    Standby, StandbyState,
+    Claim, Confirmation, Epochs, Guest, HOSTED_PAGE, Host, HostChange, Hosting, HostingState, Owner,
+    QueuingChange, Standby, StandbyState,
 };
 pub use tables::ids::MemberStateId;
 pub use tables::member_state::{MAX_RECEIPTS, MemberStateOutcome, ReceiptPage};

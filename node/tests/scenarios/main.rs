@@ -192,6 +192,7 @@ mod federation {
     mod partners;
     mod relay;
     mod rooms;
+    mod standby;
     mod storage;
     mod transient;
 }

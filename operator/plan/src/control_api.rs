@@ -85,7 +85,7 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
             federation
                 .partners
                 .iter()
-                .filter(|partner| partner.state == "active")
+                .filter(|partner| partner.state == "active" && partner.problem.is_empty())
                 .count() as u64
         }),
         directory_peers: reply

@@ -2,8 +2,9 @@
 //! clients, and copies those that a hosted address has sent through its other host.
 
 use super::access::{Access, Evidence};
-use super::{Federation, caller};
+use super::{Federation, caller, hosting};
 use bytes::Bytes;
+use futures::StreamExt as _;
 use std::sync::Arc;
 use tim_core::border::shipping::Answer;
 use tim_core::feature::Feature;
@@ -11,13 +12,15 @@ use tim_core::id::{ConversationId, MessageKey, Seq};
 use tim_federation::{Address, ClusterId, Conversation};
 use tim_node_runtime::peers::malformed;
 use tim_node_service::Error;
-use tim_node_service::attachments::PIECE_BYTES_MAX;
+use tim_node_service::attachments::{PIECE_BYTES_MAX, Standing};
 use tim_peer::shipments::{decode_address, decode_name};
 use tim_proto::federation::v1::attachments_server::{Attachments, AttachmentsServer};
 use tim_proto::federation::v1::{ReadPieceRequest, ReadPieceResponse};
 use tonic::{Request, Response, Status};
 
 const REQUEST_BYTES_MAX: usize = 1 << 10;
+/// The failed copies that are reported to other hosts at a time.
+const REPORTS_AT_ONCE: usize = 8;
 
 pub(super) struct Handler(Federation);
 
@@ -49,8 +52,15 @@ pub(super) async fn run(federation: Federation) {
             }
         }
     };
+    let report_failures = async {
+        loop {
+            let senders = futures::stream::iter(federation.service.attachments.failed_copies().await);
+            let report = |sender| hosting::request_offers(&federation, sender);
+            senders.for_each_concurrent(REPORTS_AT_ONCE, report).await;
+        }
+    };
     let copies = Arc::clone(&federation.service.attachments).run_copies();
-    tokio::join!(copies, Box::pin(follow_arrivals));
+    tokio::join!(copies, Box::pin(follow_arrivals), Box::pin(report_failures));
 }
 
 /// Queues the file of a stored message if this cluster is one of its sender's two hosts.
@@ -66,10 +76,10 @@ async fn queue_copy(
         && let Some(other) = service.addresses.other_host(&host)
     {
         let source = (&federation.network, other);
-        service
-            .attachments
-            .want_from_host(source, conversation, &entry)
-            .await?;
+        let attachments = &service.attachments;
+        if let Standing::Missing(Some(_)) = attachments.want_from_host(source, conversation, &entry).await? {
+            attachments.note_failed_copy(sender);
+        }
     }
     Ok(())
 }

@@ -8,9 +8,11 @@ mod copy;
 mod files;
 mod leave;
 mod other_host;
+mod recover;
 pub(super) mod resync;
 mod server;
 
+pub(super) use files::request_offers;
 pub(super) use server::service;
 
 use super::Federation;
@@ -214,7 +216,16 @@ fn retry_delay_ms(age_ms: i64) -> i64 {
     (age_ms / 8).clamp(RETRY_MIN_MS, max_ms)
 }
 
-impl Attempt<'_> {
+impl<'a> Attempt<'a> {
+    /// For a step that a call from another cluster causes.
+    fn of(federation: &'a Federation, address: Address) -> Self {
+        Self {
+            federation,
+            address,
+            age_ms: 0,
+        }
+    }
+
     #[crate::boxed]
     async fn perform(&self, work: &Work) -> Result<Done, Retry> {
         let followers = match work {
@@ -234,6 +245,8 @@ impl Attempt<'_> {
             Work::Withdraw(scope, sent) => self.withdraw(*scope, *sent).await,
             Work::Files(pass) => self.offer_files(pass).await,
             Work::Erase => self.erase().await,
+            Work::Recover => self.recover().await,
+            Work::Retire => self.retire().await,
         };
         followers.map(Done::Followers)
     }

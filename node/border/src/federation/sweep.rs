@@ -28,7 +28,7 @@ use tonic::{Code, Status};
 
 /// The most conversations in one call. It stays within a message's limits even if each has the maximum number
 /// of heads.
-const PAGE: usize = 100;
+pub(super) const PAGE: usize = 100;
 /// Comparisons count against this cluster's quota at the peer, so each peer gets at most 100 a second.
 const PEER_PACE: Duration = Duration::from_millis(10);
 const PEERS_AT_ONCE: usize = 8;

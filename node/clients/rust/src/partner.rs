@@ -18,6 +18,8 @@ const JOURNAL_BYTES_MAX: usize = 1 << 20;
 /// Shared by the clients of one [`AddressLogin`](crate::network::AddressLogin).
 #[derive(Default)]
 pub(crate) struct Partner {
+    /// Notified when the home reports that the standby has changed.
+    pub(crate) changes: Arc<tokio::sync::Notify>,
     target: Mutex<Option<Target>>,
     journal: Mutex<VecDeque<Write>>,
     /// Whether the latest login was at the standby. Each login marks it as changed.

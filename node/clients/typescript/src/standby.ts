@@ -75,6 +75,10 @@ class Standby {
     this.#downSince = clock();
     this.#loaded = this.#load().catch(() => {});
     host.client.on("state", () => this.#stateChanged());
+    // Without a conversation, it may announce another standby.
+    host.client.on("changed", ({ conversation }) => {
+      if (!conversation && !host.connection.atStandby) this.#prepare().catch(() => {});
+    });
     this.#stateChanged();
   }
 

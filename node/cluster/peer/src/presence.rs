@@ -18,6 +18,7 @@ fn to_entry(account: &str, entry: &SessionEntry) -> peer::SessionEntry {
         device_class: i32::from(entry.class.0),
         generation: entry.generation.0,
         logged_in_ms: entry.logged_in_ms,
+        sessions_max: entry.sessions_max.into(),
         foreign: entry.foreign.as_ref().map(|foreign| peer::ForeignSession {
             data_center: foreign.data_center.0.into(),
             node: foreign.node.as_str().to_owned(),
@@ -33,6 +34,7 @@ fn entry(entry: &peer::SessionEntry) -> Option<SessionEntry> {
         class: class(entry.device_class)?,
         generation: Generation(entry.generation),
         logged_in_ms: entry.logged_in_ms,
+        sessions_max: entry.sessions_max.try_into().ok()?,
         foreign: match &entry.foreign {
             Some(foreign) => Some(Box::new(ForeignSession {
                 data_center: data_center(foreign.data_center)?,

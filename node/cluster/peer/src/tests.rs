@@ -329,6 +329,7 @@ fn presence_messages_round_trip() {
             class: DeviceClass(1),
             generation: Generation(8),
             logged_in_ms: 9,
+            sessions_max: 0,
             foreign: Some(Box::new(tim_core::presence::ForeignSession {
                 data_center: tim_core::id::DataCenterNumber(2),
                 node: NodeName::new("west-1").unwrap(),

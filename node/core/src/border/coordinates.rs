@@ -46,6 +46,7 @@ impl ListId {
             class: session.class,
             generation,
             logged_in_ms: session.logged_in_ms,
+            sessions_max: 0,
             foreign: Some(Box::new(ForeignSession {
                 data_center: self.data_center,
                 node: self.node.clone(),

@@ -46,6 +46,7 @@ fn session(number: u64, at: &str) -> SessionEntry {
         class: DeviceClass(1),
         generation: Generation(1),
         logged_in_ms: 1,
+        sessions_max: 0,
         foreign: None,
     }
 }

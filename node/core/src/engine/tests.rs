@@ -87,6 +87,7 @@ impl Rig {
             class: DeviceClass(1),
             generation: Generation(1),
             logged_in_ms: session,
+            sessions_max: 0,
             foreign: None,
         };
         let account = account(name);

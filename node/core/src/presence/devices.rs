@@ -49,6 +49,15 @@ pub struct TooManyDevices {
 }
 
 impl DeviceLimits {
+    /// Returns the limits for a session with this [`SessionEntry::sessions_max`].
+    #[must_use]
+    pub fn with_sessions_max(mut self, sessions_max: u8) -> Self {
+        if sessions_max > 0 {
+            self.per_account = sessions_max.into();
+        }
+        self
+    }
+
     /// Returns the limit, if any, that another session of this class would exceed.
     #[must_use]
     pub fn reached(&self, known: &[SessionEntry], class: DeviceClass) -> Option<DeviceLimit> {
@@ -97,7 +106,11 @@ impl DeviceLimits {
     #[must_use]
     pub fn excess(&self, mut sessions: Vec<SessionEntry>) -> Vec<SessionEntry> {
         sessions.retain(SessionEntry::is_local);
-        if sessions.len() <= self.per_account.min(self.per_class) {
+        let newest = sessions
+            .iter()
+            .max_by_key(|entry| (entry.logged_in_ms, entry.session));
+        let limits = self.with_sessions_max(newest.map_or(0, |entry| entry.sessions_max));
+        if sessions.len() <= limits.per_account.min(limits.per_class) {
             return Vec::new();
         }
         sessions.sort_by_key(|entry| std::cmp::Reverse((entry.logged_in_ms, entry.session)));
@@ -105,7 +118,7 @@ impl DeviceLimits {
         let mut yielding = Vec::new();
         for entry in sessions {
             let of_class = kept.iter().filter(|other| other.class == entry.class).count();
-            if of_class >= self.per_class || kept.len() >= self.per_account {
+            if of_class >= limits.per_class || kept.len() >= limits.per_account {
                 yielding.push(entry);
             } else {
                 kept.push(entry);

@@ -18,6 +18,7 @@ pub(super) fn registration(account: &AccountId, session: u64, at: &str, generati
         class: DeviceClass(1),
         generation: Generation(generation),
         logged_in_ms: session,
+        sessions_max: 0,
         foreign: None,
     };
     Registration {

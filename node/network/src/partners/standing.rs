@@ -1,7 +1,7 @@
 //! What this node knows about one partner.
 
 use tim_core::feature::Feature;
-use tim_proto::federation::v1::PartnershipReply;
+use tim_proto::federation::v1::{PartnershipReply, StandbyCapabilities};
 
 /// Whether a partner can be the standby of this cluster's users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,12 +41,18 @@ pub(crate) struct Standing {
     pub(crate) guests: u64,
     /// From its cluster record.
     pub(crate) client_url: Option<String>,
+    /// When it last responded, in Unix milliseconds.
+    pub(super) responded_ms: i64,
+    /// How many of its responses have called for a new comparison of the shared addresses.
+    pub(super) changes: u64,
 }
 
 impl Standing {
-    pub(super) fn observe(&mut self, result: Result<PartnershipReply, String>) {
+    pub(super) fn observe(&mut self, result: Result<PartnershipReply, String>, now_ms: i64) {
         match result {
             Ok(offer) => {
+                self.changes += u64::from(calls_for_comparison(self.offer.as_ref(), &offer));
+                self.responded_ms = now_ms;
                 self.offer = Some(offer);
                 self.failure = None;
             }
@@ -89,6 +95,51 @@ impl Standing {
         })
     }
 
+    /// Returns what this cluster's users would lose in a failover, and the remedy. A partner below feature
+    /// level 7 reports no capabilities.
+    pub(super) fn losses(&self, own: &StandbyCapabilities) -> Option<String> {
+        let offer = self.offer.as_ref();
+        let offer = offer.filter(|offer| offer.addresses > 0 || offer.addresses_max > 0)?;
+        let theirs = offer.capabilities.as_ref()?;
+        let mut losses = Vec::new();
+        if own.file_bytes_max > 0 && theirs.file_bytes_max == 0 {
+            losses.push("all files (configure an attachment store)".to_owned());
+        } else {
+            for (key, files, own, theirs) in [
+                (
+                    "file_bytes_max",
+                    "files above",
+                    own.file_bytes_max,
+                    theirs.file_bytes_max,
+                ),
+                (
+                    "quota_bytes",
+                    "a user's files beyond",
+                    own.quota_bytes,
+                    theirs.quota_bytes,
+                ),
+            ] {
+                if theirs < own {
+                    losses.push(format!(
+                        "{files} {theirs} bytes (raise attachments.{key} to {own})"
+                    ));
+                }
+            }
+        }
+        for app in own.push_apps.iter().filter(|app| !theirs.push_apps.contains(app)) {
+            losses.push(match app.split_once(':') {
+                Some((provider, name)) => {
+                    format!("push notifications (configure push.{provider} for {name})")
+                }
+                None => format!("push notifications (configure push.{app})"),
+            });
+        }
+        (!losses.is_empty()).then(|| {
+            let losses = losses.join(", and ");
+            format!("a failover would lose {losses}; ask its administrator to do that")
+        })
+    }
+
     /// Returns the cause and the remedy. `guests_max` is this cluster's limit for the partner.
     pub(super) fn problem(&self, guests_max: u32) -> Option<String> {
         let offer = self.offer.clone().unwrap_or_default();
@@ -112,6 +163,20 @@ impl Standing {
     }
 }
 
+/// A cluster that starts with empty databases has no new rewind epoch, but no guests either. This node's
+/// start compares all addresses too, but cannot delegate push notifications before the first response.
+fn calls_for_comparison(earlier: Option<&PartnershipReply>, offer: &PartnershipReply) -> bool {
+    let Some(earlier) = earlier else {
+        return offer
+            .capabilities
+            .iter()
+            .any(|offered| !offered.push_apps.is_empty());
+    };
+    earlier.rewind_epoch != offer.rewind_epoch
+        || earlier.capabilities != offer.capabilities
+        || (earlier.addresses > 0 && offer.addresses == 0)
+}
+
 fn state_of(offer: &PartnershipReply) -> PartnerState {
     if !offer.is_partner {
         PartnerState::OneSided
@@ -130,6 +195,36 @@ fn state_of(offer: &PartnershipReply) -> PartnerState {
 mod tests {
     use super::PartnerState::{Active, Full, NoClientUrl, OneSided, Unreachable};
     use super::*;
+
+    #[test]
+    fn losses_name_each_capability_that_the_partner_lacks() {
+        let can = |file_bytes_max, quota_bytes, apps: &[&str]| StandbyCapabilities {
+            file_bytes_max,
+            quota_bytes,
+            push_apps: apps.iter().map(|app| (*app).to_owned()).collect(),
+        };
+        let own = can(10, 100, &["web", "apns:chat"]);
+        for (theirs, expected) in [
+            (can(10, 200, &["apns:chat", "fcm:other", "web"]), &[][..]),
+            (can(0, 0, &["apns:chat"]), &["attachment store", "push.web"]),
+            (
+                can(9, 99, &["web", "apns:other"]),
+                &["file_bytes_max to 10", "quota_bytes to 100", "push.apns for chat"],
+            ),
+        ] {
+            let offer = PartnershipReply {
+                addresses_max: 1,
+                capabilities: Some(theirs),
+                ..PartnershipReply::default()
+            };
+            let mut standing = Standing::default();
+            standing.observe(Ok(offer), 0);
+            let text = standing.losses(&own).unwrap_or_default();
+            assert_eq!(text.matches('(').count(), expected.len(), "{text}");
+            assert!(expected.iter().all(|part| text.contains(part)), "{text}");
+            assert_eq!(standing.losses(&can(0, 0, &[])), None);
+        }
+    }
 
     #[test]
     fn partner_is_offered_while_its_last_response_has_room() {
@@ -152,13 +247,13 @@ mod tests {
             };
             change(&mut offer);
             let mut standing = Standing::default();
-            standing.observe(Ok(offer));
+            standing.observe(Ok(offer), 0);
             assert_eq!(
                 (standing.state(), standing.accepts_addresses()),
                 (state, is_offered)
             );
             assert_eq!(standing.problem(1).is_some(), state != Active, "{state:?}");
-            standing.observe(Err("down".into()));
+            standing.observe(Err("down".into()), 0);
             assert_eq!(
                 (standing.state(), standing.accepts_addresses()),
                 (Unreachable, is_offered)

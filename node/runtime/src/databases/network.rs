@@ -30,6 +30,14 @@ forward! {
         => peer::add_guest, write(&peer::guests_id(partner));
     pub fn remove_guest(partner: &ClusterId, address: Address) -> ()
         => peer::remove_guest, write(&peer::guests_id(partner));
+    pub fn lowest_key_version(home: &ClusterId, address: &Address) -> i64
+        => peer::lowest_key_version, read(&peer::deleted_guest_id(home, address));
+    pub fn raise_lowest_key_version(home: &ClusterId, address: &Address, version: i64) -> ()
+        => peer::raise_lowest_key_version, write(&peer::deleted_guest_id(home, address));
+    pub fn push_delegation(address: &Address) -> peer::PushDelegation
+        => peer::push_delegation, read(&peer::push_delegation_id(address));
+    pub fn put_push_delegation(address: &Address, delegation: &peer::PushDelegation) -> ()
+        => peer::put_push_delegation, write(&peer::push_delegation_id(address));
     fn claim(owner: &AccountId) -> Option<Claim> => host::claim, read(owner.as_bytes());
     fn replace_claim(owner: &AccountId, expected: Option<Claim>, claim: Option<Claim>) -> Option<Claim>
         => host::replace_claim, write(owner.as_bytes());

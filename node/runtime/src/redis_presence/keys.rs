@@ -106,6 +106,9 @@ impl Keys {
         if let Some(foreign) = &entry.foreign {
             let origin: Origin<'_> = (foreign.data_center.0, foreign.node.as_str(), foreign.session.0);
             body.extend(postcard::to_stdvec(&origin).ok()?);
+        } else if entry.sessions_max > 0 {
+            // An origin is longer, and the limit does not count a foreign session.
+            body.push(entry.sessions_max);
         }
         self.records
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut body)
@@ -119,6 +122,10 @@ impl Keys {
         let nonce = Nonce::assume_unique_for_key(*nonce);
         let plain = self.records.open_in_place(nonce, Aad::empty(), body).ok()?;
         let (record, rest): (Record<'_>, _) = postcard::take_from_bytes(plain).ok()?;
+        let (sessions_max, rest) = match rest {
+            [sessions_max] => (*sessions_max, &[][..]),
+            rest => (0, rest),
+        };
         let foreign = if rest.is_empty() {
             None
         } else {
@@ -138,6 +145,7 @@ impl Keys {
                 class: DeviceClass(class),
                 generation: Generation(generation),
                 logged_in_ms,
+                sessions_max,
                 foreign,
             },
         })
@@ -161,6 +169,7 @@ mod tests {
                 class: DeviceClass(-2),
                 generation: Generation(9),
                 logged_in_ms: 1_000,
+                sessions_max: 0,
                 foreign: None,
             },
         }
@@ -181,6 +190,13 @@ mod tests {
             keys(1).of_owner("chat-0").account(&alice().account),
             "tim:chat:v1:{chat-0}:account:82e0f48ee662cc65c3eb4483d9d47508"
         );
+    }
+
+    #[test]
+    fn session_limit_of_a_guest_follows_the_record() {
+        let mut guest = alice();
+        guest.entry.sessions_max = 10;
+        assert_eq!(keys(1).decrypt(keys(1).encrypt(&guest).unwrap()), Some(guest));
     }
 
     #[test]

@@ -52,6 +52,10 @@ impl Apns {
         })
     }
 
+    pub(crate) fn topic(&self) -> &str {
+        &self.config.topic
+    }
+
     pub(crate) fn url(&self) -> &str {
         &self.config.url
     }

@@ -18,6 +18,7 @@ const ADDRESS_BYTES_MAX: usize = 2_048;
 const FID_BYTES: usize = 22;
 
 pub(crate) struct Fcm {
+    project: String,
     url: String,
     client: Client,
     tokens: AccessTokens,
@@ -48,7 +49,8 @@ impl Fcm {
         Ok(Self {
             url: format!("{origin}/v1/projects/{project}/messages:send"),
             client: transport.trusted(Versions::Any)?,
-            tokens: AccessTokens::new(config.service_account_file.clone(), project),
+            tokens: AccessTokens::new(config.service_account_file.clone(), project.clone()),
+            project,
         })
     }
 
@@ -58,6 +60,10 @@ impl Fcm {
 
     pub(crate) async fn try_new_key(&self, now: i64) {
         self.tokens.try_replacement(&self.client, now).await;
+    }
+
+    pub(crate) fn project(&self) -> &str {
+        &self.project
     }
 
     pub(crate) fn url(&self) -> &str {

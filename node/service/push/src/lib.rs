@@ -15,6 +15,7 @@ mod web;
 
 pub use credentials::SetupError;
 pub use outcome::Outcome;
+pub use web::Vapid;
 
 use crate::apns::Apns;
 use crate::fcm::Fcm;
@@ -117,6 +118,31 @@ impl Providers {
         self.web.as_ref().map(Web::public_key)
     }
 
+    /// Returns each provider's name, with its APNs topic or Firebase project after a colon. Two clusters can
+    /// wake the same devices if these are equal.
+    #[must_use]
+    pub fn apps(&self) -> Vec<String> {
+        let apps = [
+            self.web.as_ref().map(|_| "web".to_owned()),
+            self.apns.as_ref().map(|apns| format!("apns:{}", apns.topic())),
+            self.fcm.as_ref().map(|fcm| format!("fcm:{}", fcm.project())),
+        ];
+        apps.into_iter().flatten().collect()
+    }
+
+    /// Returns the origin of an allowed Web Push endpoint.
+    #[must_use]
+    pub fn web_origin(&self, endpoint: &str) -> Option<String> {
+        Some(self.web.as_ref()?.target(endpoint).ok()?.origin)
+    }
+
+    /// Signs a token with which another cluster can send to a Web Push origin, during the 24 hours before a
+    /// Unix time.
+    #[must_use]
+    pub fn vapid_token(&self, origin: &str, expires_at: i64) -> Option<String> {
+        self.web.as_ref()?.token(origin, expires_at).ok()
+    }
+
     /// Returns FCM's key, the only one that is reloaded.
     #[must_use]
     pub fn fcm_key(&self) -> Option<&Arc<Reloaded<Vec<u8>>>> {
@@ -181,10 +207,23 @@ impl Providers {
         registered_at_millis: i64,
         attempt: u32,
     ) -> Outcome {
+        self.send_as(None, provider, address, registered_at_millis, attempt)
+            .await
+    }
+
+    /// As [`Self::send`]. Web Push uses another cluster's credential if one is given.
+    pub async fn send_as(
+        &self,
+        delegated: Option<Vapid<'_>>,
+        provider: &str,
+        address: &str,
+        registered_at_millis: i64,
+        attempt: u32,
+    ) -> Outcome {
         let mut span = Span::root(&names::PUSH_SEND, Kind::Client);
         let now = jiff::Timestamp::now().as_second();
         let sent = match (provider, self) {
-            ("web", Self { web: Some(web), .. }) => web.send(address, now).await,
+            ("web", Self { web: Some(web), .. }) => web.send(address, delegated, now).await,
             ("apns", Self { apns: Some(apns), .. }) => apns.send(address, registered_at_millis, now).await,
             ("fcm", Self { fcm: Some(fcm), .. }) => fcm.send(address, now).await,
             _ => Err(Refusal::NotConfigured.into()),

@@ -26,6 +26,27 @@ const ORIGINS_MAX: usize = 1_024;
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const LOOKUP_REUSE_SECONDS: i64 = 60;
 
+/// A Web Push credential.
+#[derive(Clone, Copy)]
+pub struct Vapid<'a> {
+    pub jwt: &'a str,
+    /// The signer's public key, in base64url.
+    pub key: &'a str,
+}
+
+impl Vapid<'_> {
+    fn header(self) -> String {
+        format!("vapid t={},k={}", self.jwt, self.key)
+    }
+}
+
+/// Omits the token.
+impl std::fmt::Debug for Vapid<'_> {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_tuple("Vapid").field(&self.key).finish()
+    }
+}
+
 pub(crate) struct Web {
     policy: Policy,
     guarded: Client,
@@ -85,11 +106,21 @@ impl Web {
         })
     }
 
-    pub(crate) async fn send(&self, endpoint: &str, now: i64) -> Result<(), Failure> {
+    /// `delegated` replaces this cluster's own credential.
+    pub(crate) async fn send(
+        &self,
+        endpoint: &str,
+        delegated: Option<Vapid<'_>>,
+        now: i64,
+    ) -> Result<(), Failure> {
         let target = self.target(endpoint)?;
         let client = self.client(&target, now).await?;
+        let authorization = match delegated {
+            Some(vapid) => vapid.header(),
+            None => self.authorization(&target.origin, now)?,
+        };
         let request = Request::post(target.uri)
-            .header("authorization", self.authorization(&target.origin, now)?)
+            .header("authorization", authorization)
             .header("ttl", TTL_SECONDS)
             .header("topic", COLLAPSE_KEY)
             .header("urgency", "high")
@@ -143,14 +174,19 @@ impl Web {
         }
     }
 
+    pub(crate) fn token(&self, origin: &str, expires_at: i64) -> Result<String, Failure> {
+        let claims = json!({"aud": origin, "sub": self.subject, "exp": expires_at});
+        sign(&Header::new(Algorithm::ES256), &claims, &self.key)
+    }
+
     fn authorization(&self, origin: &str, now: i64) -> Result<String, Failure> {
         let mut tokens = self.tokens.lock();
         if let Some(header) = tokens.get(origin).and_then(|cached| cached.get(now)) {
             return Ok(header.clone());
         }
-        let claims = json!({"aud": origin, "sub": self.subject, "exp": now + TOKEN_LIFETIME_SECONDS});
-        let token = sign(&Header::new(Algorithm::ES256), &claims, &self.key)?;
-        let header = format!("vapid t={token},k={}", self.public_key);
+        let jwt = &self.token(origin, now + TOKEN_LIFETIME_SECONDS)?;
+        let key = &self.public_key;
+        let header = Vapid { jwt, key }.header();
         insert(
             &mut tokens,
             origin,

@@ -5,7 +5,7 @@ use tim_catalogue::Report;
 use tim_core::id::AccountId;
 use tim_federation::Address;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::Guest;
+use tim_store::{Guest, Host};
 
 /// Returns whether an account is an address. Without federation none is.
 pub(super) fn is_address(runtime: &Runtime, account: &AccountId) -> bool {
@@ -23,6 +23,17 @@ pub(super) fn refuse_address(
     } else {
         Ok(())
     }
+}
+
+/// Returns the session limit of a guest's home, or 0 for any other account. A local account costs no query.
+#[crate::boxed]
+pub(super) async fn sessions_max(runtime: &Runtime, account: &AccountId) -> Result<u8, Report> {
+    let Some(address) = Address::of(account).filter(|_| is_address(runtime, account)) else {
+        return Ok(0);
+    };
+    let host = runtime.databases.host(&address).await?;
+    let guest = host.as_ref().and_then(Host::guest);
+    Ok(guest.map_or(0, |guest| guest.confirmation.sessions_max))
 }
 
 /// Whether an address may have sessions here.
@@ -64,6 +75,7 @@ pub(super) async fn owner_state(runtime: &Runtime, account: &AccountId) -> Resul
         .guest()
         .filter(|guest| host.record.hosts.contains(&guest.issuer));
     Ok(match guest {
+        Some(_) if host.is_retired() => OwnerState::Invalid,
         Some(guest) if is_overdue(guest) => OwnerState::Unconfirmed,
         Some(_) => OwnerState::Valid,
         None => OwnerState::Invalid,

@@ -37,15 +37,16 @@ pub fn limits(config: &tim_config::Sessions) -> DeviceLimits {
 
 /// Checks the session limits, waiting briefly for sessions that are ending. Returns the login time in Unix
 /// milliseconds, which orders the account's sessions. A new device has no `known_class`, and with
-/// `is_explicit` the client has chosen the device's ID.
+/// `is_explicit` the client has chosen the device's ID. `sessions_max` is that of [`SessionEntry`].
 #[crate::boxed]
 pub(super) async fn admit(
     runtime: &Runtime,
     account: &AccountId,
     known_class: Option<DeviceClass>,
     is_explicit: bool,
+    sessions_max: u8,
 ) -> Result<u64, Error> {
-    let mut limits = limits(&runtime.config.sessions);
+    let mut limits = limits(&runtime.config.sessions).with_sessions_max(sessions_max);
     let class = known_class.unwrap_or_else(|| {
         // A new device gets a class that has no session.
         limits.per_class = usize::MAX;
@@ -72,7 +73,7 @@ pub(super) async fn admit(
             Err(too_many) => too_many,
         };
         if is_over(until) {
-            return Err(refusal(runtime, too_many));
+            return Err(refusal(runtime, &limits, too_many));
         }
         if !std::mem::replace(&mut has_asked, true) {
             // Only recent sessions can refuse a login, so the clients of older ones are not woken by a ping.
@@ -115,12 +116,12 @@ fn is_over(until: Moment) -> bool {
     clock::now() >= until
 }
 
-fn refusal(runtime: &Runtime, too_many: TooManyDevices) -> Error {
+fn refusal(runtime: &Runtime, limits: &DeviceLimits, too_many: TooManyDevices) -> Error {
     let sessions = &runtime.config.sessions;
     let limit = match too_many.limit {
         DeviceLimit::Account => Limit {
             key: "sessions.per_account_max",
-            value: sessions.per_account_max,
+            value: limits.per_account.try_into().unwrap_or(u32::MAX),
         },
         DeviceLimit::Class => Limit {
             key: "sessions.per_device_class_max",

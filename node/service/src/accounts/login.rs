@@ -1,5 +1,6 @@
 //! Authenticates and admits logins.
 
+use super::addresses::sessions_max;
 use super::authenticated::Authenticated;
 use super::credentials::{BOT_PREFIX, SIGN_ON_PREFIX};
 use super::derived_access::DerivedLogin;
@@ -36,6 +37,8 @@ pub struct LoggedIn {
     pub local_store: Option<LocalStore>,
     /// The login time in Unix milliseconds, which orders the account's sessions.
     pub logged_in_ms: u64,
+    /// The session limit of a guest's home, or 0.
+    pub sessions_max: u8,
     pub grant: Grant,
     /// Whether a used token resumed an earlier session.
     pub is_resumed: bool,
@@ -199,7 +202,10 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         None
     };
     let known_class = device.known_class();
-    let logged_in_ms = devices::admit(&accounts.runtime, &account, known_class, device.is_explicit()).await?;
+    let runtime = &accounts.runtime;
+    let sessions_max = sessions_max(runtime, &account).await?;
+    let logged_in_ms =
+        devices::admit(runtime, &account, known_class, device.is_explicit(), sessions_max).await?;
     let class = match derived {
         Some(mut derived) => {
             signed_on = derived.signed_on.take();
@@ -234,6 +240,7 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         class,
         local_store: device.local_store(&accounts.runtime, class).filter(|_| has_store),
         logged_in_ms,
+        sessions_max,
         grant,
         stamp_read,
         is_resumed: token.is_some_and(|token| token.previous.is_some()),

@@ -21,6 +21,7 @@ use tim_core::conversation::{Entry, EventRef};
 use tim_core::id::{ContentHash, ConversationId, DataCenterNumber, MessageKey, Mid};
 use tim_federation::{Address, ClusterId};
 use tim_node_network::Network;
+use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::session::Envelope;
 use tim_store::attachment::{Attachment, AttachmentState, Carrier, MessageState, Obstacle, Replication};
 use tim_telemetry::{Kind, Span, attribute, counter, names, observe_u64};
@@ -55,6 +56,8 @@ pub(super) struct Copies {
     queue: Mutex<Queue<Job>>,
     queued: Notify,
     hashing: Semaphore,
+    /// The senders with a file that could not be copied from their other host.
+    failed: CoalescingQueue<Address, ()>,
 }
 
 impl Default for Copies {
@@ -63,6 +66,7 @@ impl Default for Copies {
             queue: Mutex::default(),
             queued: Notify::new(),
             hashing: Semaphore::new(HASHING_MAX),
+            failed: CoalescingQueue::default(),
         }
     }
 }
@@ -242,6 +246,21 @@ impl Attachments {
             }
         }
         span.end();
+        let is_news = result.is_err() && turn.failures == 0 && matches!(turn.job.origin, Origin::Host(_));
+        let sender = Address::of(&turn.job.record.owner).filter(|_| is_news);
         self.copies.queue.lock().finish(turn, result, Instant::now());
+        if let Some(sender) = sender {
+            self.note_failed_copy(sender);
+        }
+    }
+
+    /// Notes that a sender's file could not be copied from its other host.
+    pub fn note_failed_copy(&self, sender: Address) {
+        self.copies.failed.push(sender, |()| ());
+    }
+
+    /// Waits for [`Self::note_failed_copy`], and returns those senders.
+    pub async fn failed_copies(&self) -> Vec<Address> {
+        self.copies.failed.take().await.into_keys().collect()
     }
 }

@@ -63,7 +63,7 @@ impl Service {
             .register_push(device, &registration)
             .await?
         {
-            Ok(())
+            Ok(self.addresses.sync_standby(&device.account).await?)
         } else {
             Err(Error::Invalid(
                 "device: it has been removed, or its account deleted; log in again".to_owned(),
@@ -75,11 +75,10 @@ impl Service {
     #[crate::boxed]
     pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
         self.access.require_privacy()?;
-        Ok(self
-            .runtime
-            .databases
-            .change_push(&[(device, Change::Remove)])
-            .await?)
+        let account = device.account.clone();
+        let databases = &self.runtime.databases;
+        databases.change_push(&[(device, Change::Remove)]).await?;
+        Ok(self.addresses.sync_standby(&account).await?)
     }
 
     /// Returns an account's registrations in this data centre.

@@ -10,10 +10,12 @@ mod events;
 mod guests;
 mod progress;
 mod requests;
+mod retirement;
 mod standby;
 mod unnamed;
 
 pub use confirmation::{CredentialKey, Terms};
+pub(super) use standby::is_reachable;
 
 use super::Addresses;
 use crate::error::Error;

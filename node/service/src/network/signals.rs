@@ -3,15 +3,46 @@
 use super::Addresses;
 use crate::chat::Chat;
 use crate::error::Error;
+use std::time::Duration;
 use tim_core::id::AccountId;
 use tim_federation::{Address, ClusterId, Conversation, RoomName, Scope};
-use tim_peer::shipments::{Presence, Signal};
+use tim_node_network::MESSAGE_BYTES_MAX;
+use tim_peer::shipments::{Presence, Signal, encode_address};
+use tim_proto::federation::v1::IsOnlineRequest;
+use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_wire::TimPresence;
 
 /// In a room that spans more other clusters, typing stays local, because signals are not relayed.
 const ROOM_CLUSTERS_MAX: usize = 6;
+/// How long an offline notice waits for the address's other host.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Addresses {
+    /// Returns whether an address's other host reports a session. That host then sends the offline notice
+    /// when its last session ends. A local account costs no query.
+    #[crate::boxed]
+    pub(crate) async fn is_online_at_other_host(&self, account: &AccountId) -> bool {
+        let (Some(network), Some(address)) = (&self.network, Address::of(account)) else {
+            return false;
+        };
+        let query = || async move {
+            let other = self.other_host(&self.runtime.databases.host(&address).await.ok()??)?;
+            let client = HostingClient::new(network.channel(other).await.ok()?);
+            let mut client = client.max_decoding_message_size(MESSAGE_BYTES_MAX);
+            let address = encode_address(&address);
+            let response = client.is_online(IsOnlineRequest { address }).await;
+            Some(response.ok()?.into_inner().is_online)
+        };
+        // A node that has stalled finds its link closed only when it uses it.
+        let twice = async {
+            match Box::pin(query()).await {
+                None => Box::pin(query()).await,
+                known => known,
+            }
+        };
+        tokio::time::timeout(QUERY_TIMEOUT, twice).await == Ok(Some(true))
+    }
+
     /// Notifies the other hosts of a conversation that an address is typing. It does nothing for a local
     /// account.
     #[crate::boxed]

@@ -1,6 +1,7 @@
 //! Describes the network and its addresses to clients.
 
 use super::Addresses;
+use super::hosting::is_reachable;
 use crate::error::{Error, NetworkError};
 use bytes::Bytes;
 use futures::future::{join, join_all};
@@ -10,14 +11,12 @@ use tim_core::id::{AccountId, Mid};
 use tim_federation::{ClusterId, HostRecord, Scope, Signed};
 use tim_node_network::{Invitation, Network};
 use tim_store::attachment::Obstacle;
-use tim_store::hosting_task::FileTally;
+use tim_store::hosting_task::{FileTally, FilesPass};
 use tim_store::{Host, HostingState};
 use tim_wire::complete::{TimHost, TimNetwork, hosting};
 
 /// How long a response waits for another cluster's client URL.
 const CLIENT_URL_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a lookup waits for a link to each host.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most waiting conversations that a response names.
 const WAITING_MAX: usize = 256;
 
@@ -35,22 +34,25 @@ impl Addresses {
                 ..describe(network, None).await
             });
         };
-        let (standby, standby_state) = self.standby_of(&host).unzip();
-        let (progress, files) = join(self.progress(host.record.address), self.files_of(&host)).await;
+        let (progress, pass) = join(self.progress(host.record.address), self.pass_of(&host)).await;
         let progress = progress?;
+        let pass = pass?;
+        let standby = self.standby_of(&host, pass.as_ref()).await?;
         let state = host.hosting.as_ref().map(|hosting| match hosting.state {
             HostingState::Copying if !progress.is_only_waiting() => hosting::COPYING,
             HostingState::Copying | HostingState::Active => hosting::ACTIVE,
             HostingState::Leaving | HostingState::Erasing => hosting::LEAVING,
         });
         let waiting: Vec<String> = progress.waiting.iter().take(WAITING_MAX).map(chat_id).collect();
-        let (files, files_obstacle) = files?.unzip();
+        let (files, files_obstacle) = self.files_of(&host, pass).await?.unzip();
         let described = describe(network, Some(&host.record)).await;
-        let is_standby = |one: &&TimHost| standby.is_some_and(|id| one.key == id.0[..]);
+        let is_standby = |one: &&TimHost| standby.is_some_and(|standby| one.key == standby.cluster.0[..]);
+        let unreachable = standby.filter(|standby| standby.is_unreachable);
         Ok(TimNetwork {
             partners,
             standby: described.hosts.iter().flatten().find(is_standby).cloned(),
-            standby_state: standby_state.map(str::to_owned),
+            standby_state: standby.map(|standby| standby.state.to_owned()),
+            unreachable: unreachable.map(|standby| vec![standby.cluster.to_string()]),
             files: files.map(|tally| tally.files.cast_signed()),
             files_copied: files.map(|tally| tally.copied.cast_signed()),
             files_obstacle: files_obstacle.flatten(),
@@ -74,17 +76,26 @@ impl Addresses {
             return Ok(None);
         }
         match self.own_host(account).await? {
-            Some(host) => self.files_of(&host).await,
+            Some(host) => self.files_of(&host, self.pass_of(&host).await?).await,
             None => Ok(None),
         }
     }
 
-    #[crate::boxed]
-    async fn files_of(&self, host: &Host) -> Result<Option<(FileTally, Option<String>)>, Error> {
-        let (address, Some(other)) = (host.record.address, self.other_host(host)) else {
+    /// Returns the task that offers an address's files to its present other host.
+    async fn pass_of(&self, host: &Host) -> Result<Option<FilesPass>, Error> {
+        let Some(other) = self.other_host(host) else {
             return Ok(None);
         };
-        let pass = self.files_pass(address).await?.filter(|pass| pass.other == other);
+        let pass = self.files_pass(host.record.address).await?;
+        Ok(pass.filter(|pass| pass.other == other))
+    }
+
+    #[crate::boxed]
+    async fn files_of(
+        &self,
+        host: &Host,
+        pass: Option<FilesPass>,
+    ) -> Result<Option<(FileTally, Option<String>)>, Error> {
         let Some(tally) = pass.and_then(|pass| pass.last) else {
             return Ok(None);
         };
@@ -92,8 +103,16 @@ impl Addresses {
             return Ok(Some((tally, None)));
         };
         let log = self.runtime.databases.signed_logs(&[conversation]).await?.pop();
-        let scope = log.flatten().map(|log| log.name.scope(address));
-        Ok(Some((tally, Some(explain(obstacle, scope, mid)))))
+        let scope = log.flatten().map(|log| log.name.scope(host.record.address));
+        let effect = if host.standby().is_some() {
+            "Until then, a failover would lose these files"
+        } else {
+            "To move without these files, make the other host your only one (tim network join --only)"
+        };
+        Ok(Some((
+            tally,
+            Some(format!("{}. {effect}", explain(obstacle, scope, mid))),
+        )))
     }
 
     /// Looks up an address or invitation. If the lookup fails, a stored record is returned instead.
@@ -160,17 +179,13 @@ fn explain(obstacle: Obstacle, scope: Option<Scope>, Mid(mid): Mid) -> String {
         }
         Obstacle::Unreachable => "the other host does not respond: wait until it returns".to_owned(),
     };
-    let code = ADDRESS_FILES_STALLED.code;
-    format!(
-        "{code} {advice}. To move without these files, make the other host your only one (tim network join --only)"
-    )
+    format!("{} {advice}", ADDRESS_FILES_STALLED.code)
 }
 
 /// Returns a cluster's ID unless it has a link or accepts one.
 #[crate::boxed]
 async fn unless_reachable(network: &Network, id: ClusterId) -> Option<String> {
-    let link = tokio::time::timeout(PROBE_TIMEOUT, network.channel(id)).await;
-    (!matches!(link, Ok(Ok(_)))).then(|| id.to_string())
+    (!is_reachable(network, id).await).then(|| id.to_string())
 }
 
 async fn describe(network: &Network, record: Option<&Signed<HostRecord>>) -> TimNetwork {

@@ -2,6 +2,7 @@
 //!
 //! A wake stays due until its outcome is stored, so a crash can repeat it but cannot lose it.
 
+use super::guests::Duty;
 use super::positions::{Positions, member};
 use super::silence::{self, Span, Wake};
 use super::{App, POLL, Push, obsolete, reachability};
@@ -14,6 +15,7 @@ use tim_core::push::{Change, Outcome, Provider, Registration};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
+use tim_push::Vapid;
 use tim_store::Database;
 use tim_store::push::{self, DeviceId};
 use tokio::task::JoinSet;
@@ -147,17 +149,23 @@ impl Sender {
                 app.limits.contains_key(&self.provider) && !locked_out.contains(&device.account);
             if is_abandoned || needless.contains(&device) || !is_possible {
                 let label = if is_abandoned { "abandoned" } else { "cancelled" };
-                runtime.metrics.push_wake(self.provider.name(), label);
-                let change = Change::Attempted {
-                    sent,
-                    began_ms: now_ms,
-                    outcome: Outcome::Cancelled,
-                };
-                self.outcomes.push((device, change));
+                self.outcomes.push((device, cancel(runtime, sent, label)));
             } else {
                 let push = Arc::clone(&self.push);
                 self.requests.spawn(async move {
-                    let change = send(&push, &app, &device.account, sent).await;
+                    let change = match push.duty(&device.account, &sent).await {
+                        Ok(Duty::Send(vapid)) => {
+                            let vapid = vapid.as_ref().map(|(key, jwt)| Vapid { jwt, key });
+                            send(&push, &app, &device.account, sent, vapid).await
+                        }
+                        Ok(Duty::Cancel) => cancel(&push.runtime, sent, "cancelled"),
+                        Ok(Duty::Postpone(until_ms)) => Change::Postponed(until_ms),
+                        // The database's error is reported where it occurs.
+                        Err(_) => Change::Postponed(
+                            sent.pending
+                                .map_or(now_ms, |wake| wake.postponed_until_ms(now_ms)),
+                        ),
+                    };
                     (device, change)
                 });
             }
@@ -211,9 +219,24 @@ async fn needless(
         .collect())
 }
 
-/// Makes one request, and counts and logs its outcome.
+fn cancel(runtime: &Runtime, sent: Registration, label: &'static str) -> Change {
+    runtime.metrics.push_wake(sent.provider.name(), label);
+    Change::Attempted {
+        sent,
+        began_ms: clock::wall_ms(),
+        outcome: Outcome::Cancelled,
+    }
+}
+
+/// Makes one request, and counts and logs its outcome. `delegated` is the credential of a guest's home.
 #[crate::boxed]
-async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -> Change {
+async fn send(
+    push: &Push,
+    app: &App,
+    account: &AccountId,
+    sent: Registration,
+    delegated: Option<Vapid<'_>>,
+) -> Change {
     let provider = sent.provider.name();
     let limits = app.limits.get(&sent.provider);
     let _permit = match limits {
@@ -227,7 +250,7 @@ async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -
         .map_or((began_ms, 0), |wake| (wake.since_ms, wake.attempts));
     let response = app
         .providers
-        .send(provider, &sent.address, sent.registered_ms, attempts);
+        .send_as(delegated, provider, &sent.address, sent.registered_ms, attempts);
     let service = reachability::service(&sent);
     let has_failed = |outcome: &_| matches!(outcome, tim_push::Outcome::Retry { .. });
     let response = push
@@ -238,7 +261,9 @@ async fn send(push: &Push, app: &App, account: &AccountId, sent: Registration) -
     let metrics = &push.runtime.metrics;
     metrics.push_wake(provider, response.label());
     metrics.push_request(provider, began.elapsed());
-    if let (Some(limits), Some(service)) = (limits, app.providers.service(provider, &sent.address)) {
+    // Another cluster's credential says nothing about this one's.
+    let own = limits.filter(|_| delegated.is_none());
+    if let (Some(limits), Some(service)) = (own, app.providers.service(provider, &sent.address)) {
         limits.health.record(&service, account, &response, Instant::now());
     }
     let outcome = match response {

@@ -336,6 +336,12 @@ pub struct FederationStatus {
     pub oldest_owed_seconds: u64,
     #[prost(message, repeated, tag = "9")]
     pub partners: ::prost::alloc::vec::Vec<PartnerStatus>,
+    /// Whether a peer has connected to the advertised border. Absent until one has tried.
+    #[prost(bool, optional, tag = "10")]
+    pub reachable: ::core::option::Option<bool>,
+    /// The address of the relay that the cluster advertises.
+    #[prost(string, optional, tag = "11")]
+    pub relay: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A partner cluster, as one node sees it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -123,6 +123,24 @@ pub struct PartnershipReply {
     /// Whether the callee enforces `StandbyRequest.outage_seconds`.
     #[prost(bool, tag = "7")]
     pub limits_outages: bool,
+    /// It changes when a database of the callee has gone back in time.
+    #[prost(uint64, tag = "20")]
+    pub rewind_epoch: u64,
+    /// Absent below feature level 7.
+    #[prost(message, optional, tag = "21")]
+    pub capabilities: ::core::option::Option<StandbyCapabilities>,
+}
+/// What a cluster can do for a user beside chat.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyCapabilities {
+    /// Both are 0 without an attachment store.
+    #[prost(uint64, tag = "1")]
+    pub file_bytes_max: u64,
+    #[prost(uint64, tag = "2")]
+    pub quota_bytes: u64,
+    /// The apps that it can notify: `web`, `apns:TOPIC` and `fcm:PROJECT`.
+    #[prost(string, repeated, tag = "3")]
+    pub push_apps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod records_client {
@@ -1630,7 +1648,7 @@ pub mod states_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SyncAccountRequest {
     /// The caller's newest signed host record of the address.
     #[prost(bytes = "bytes", tag = "1")]
@@ -1647,6 +1665,50 @@ pub struct SyncAccountRequest {
     /// Whether the caller hosts the address without an account for its user.
     #[prost(bool, tag = "5")]
     pub is_guest: bool,
+    /// Set by the address's home if its standby is to wake the devices during an outage.
+    #[prost(message, optional, tag = "20")]
+    pub push: ::core::option::Option<PushDelegation>,
+}
+/// What a standby needs to send push notifications in place of the address's home.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PushDelegation {
+    /// The apps that both clusters can notify, as in `StandbyCapabilities.push_apps`.
+    #[prost(string, repeated, tag = "1")]
+    pub apps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// All registrations for those apps. They replace the earlier ones.
+    #[prost(message, repeated, tag = "2")]
+    pub registrations: ::prost::alloc::vec::Vec<PushRegistration>,
+    /// The home's public VAPID key in base64url, to which browsers have bound their subscriptions.
+    #[prost(string, tag = "3")]
+    pub vapid_key: ::prost::alloc::string::String,
+    /// For the origins of the Web Push registrations.
+    #[prost(message, repeated, tag = "4")]
+    pub tokens: ::prost::alloc::vec::Vec<VapidToken>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PushRegistration {
+    /// The ID of a named device.
+    #[prost(string, tag = "1")]
+    pub device: ::prost::alloc::string::String,
+    /// `web`, `apns` or `fcm`.
+    #[prost(string, tag = "2")]
+    pub provider: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub address: ::prost::alloc::string::String,
+    /// Unix milliseconds.
+    #[prost(int64, tag = "4")]
+    pub registered_ms: i64,
+}
+/// A push service accepts it during the 24 hours before it expires.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VapidToken {
+    #[prost(string, tag = "1")]
+    pub origin: ::prost::alloc::string::String,
+    /// Unix seconds.
+    #[prost(int64, tag = "2")]
+    pub expires_at: i64,
+    #[prost(string, tag = "3")]
+    pub jwt: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StandbyRequest {
@@ -1668,6 +1730,9 @@ pub struct StandbyRequest {
     /// The address must not erase other people's messages, at the standby as at its home. Version 0.7 ignores it.
     #[prost(bool, tag = "5")]
     pub forbids_erasure: bool,
+    /// The home's `sessions.per_account_max`, which replaces the standby's. Version 0.7 sends 0, and ignores it.
+    #[prost(uint32, tag = "20")]
+    pub sessions_max: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SyncAccountResponse {
@@ -1692,9 +1757,16 @@ pub struct SyncAccountResponse {
     /// address, and `key_version` is that of its last revocation.
     #[prost(message, optional, tag = "7")]
     pub standby: ::core::option::Option<StandbyRequest>,
-    /// The version of the key that the callee keeps, if that is higher than the request's. The caller has lost a revocation.
+    /// The lowest key version that the callee accepts, if that is higher than the request's. The caller has lost a
+    /// revocation or the owner's deletion.
     #[prost(int64, tag = "8")]
     pub newer_key_version: i64,
+    /// The callee's rewind epoch when it determined `state`.
+    #[prost(uint64, tag = "20")]
+    pub rewind_epoch: u64,
+    /// The callee's standby has no complete copy yet, so a former standby should keep its own.
+    #[prost(bool, tag = "21")]
+    pub awaits_standby: bool,
 }
 /// Nested message and enum types in `SyncAccountResponse`.
 pub mod sync_account_response {
@@ -1813,6 +1885,9 @@ pub struct OfferFilesRequest {
     /// Set once the caller has handed its conversations over, so that a message which the callee lacks will not arrive.
     #[prost(bool, tag = "3")]
     pub is_final: bool,
+    /// The caller has failed to copy a file, so the callee should offer its files now.
+    #[prost(bool, tag = "4")]
+    pub wants_offers: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OfferedFile {
@@ -1892,6 +1967,17 @@ pub mod offer_files_response {
             }
         }
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IsOnlineRequest {
+    /// 32 bytes.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub address: ::prost::bytes::Bytes,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct IsOnlineResponse {
+    #[prost(bool, tag = "1")]
+    pub is_online: bool,
 }
 /// Generated client implementations.
 pub mod hosting_client {
@@ -2061,6 +2147,31 @@ pub mod hosting_client {
                 .insert(GrpcMethod::new("tim.federation.v1.Hosting", "OfferFiles"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns whether the address has a session at the callee. Since 0.8.0.
+        pub async fn is_online(
+            &mut self,
+            request: impl tonic::IntoRequest<super::IsOnlineRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IsOnlineResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::bounded::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.federation.v1.Hosting/IsOnline",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("tim.federation.v1.Hosting", "IsOnline"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2099,6 +2210,14 @@ pub mod hosting_server {
             request: tonic::Request<super::OfferFilesRequest>,
         ) -> std::result::Result<
             tonic::Response<super::OfferFilesResponse>,
+            tonic::Status,
+        >;
+        /// Returns whether the address has a session at the callee. Since 0.8.0.
+        async fn is_online(
+            &self,
+            request: tonic::Request<super::IsOnlineRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IsOnlineResponse>,
             tonic::Status,
         >;
     }
@@ -2299,6 +2418,49 @@ pub mod hosting_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = OfferFilesSvc(inner);
+                        let codec = crate::bounded::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.federation.v1.Hosting/IsOnline" => {
+                    #[allow(non_camel_case_types)]
+                    struct IsOnlineSvc<T: Hosting>(pub Arc<T>);
+                    impl<T: Hosting> tonic::server::UnaryService<super::IsOnlineRequest>
+                    for IsOnlineSvc<T> {
+                        type Response = super::IsOnlineResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::IsOnlineRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Hosting>::is_online(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IsOnlineSvc(inner);
                         let codec = crate::bounded::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

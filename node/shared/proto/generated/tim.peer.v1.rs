@@ -1396,6 +1396,9 @@ pub struct SessionEntry {
     /// Set for a session in another data centre. `node` is then the gateway that imported it, and `session` an alias.
     #[prost(message, optional, tag = "7")]
     pub foreign: ::core::option::Option<ForeignSession>,
+    /// Replaces the configured limit of the account's sessions, unless it is 0.
+    #[prost(uint32, tag = "8")]
+    pub sessions_max: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForeignSession {

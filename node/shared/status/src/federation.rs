@@ -46,6 +46,8 @@ impl From<Federation> for api::FederationStatus {
             unpublished: federation.unpublished,
             owed: federation.owed,
             oldest_owed_seconds: federation.oldest_owed_seconds,
+            reachable: federation.reachable,
+            relay: federation.relay,
             partners: convert_all(federation.partners),
         }
     }

@@ -6,7 +6,7 @@
 
 mod hosting;
 
-pub use hosting::{Confirmation, Guest, Hosting, HostingState, Owner, Standby, StandbyState};
+pub use hosting::{Confirmation, Epochs, Guest, Hosting, HostingState, Owner, Standby, StandbyState};
 
 use serde::{Deserialize, Serialize};
 use tim_core::feature::Feature;
@@ -62,6 +62,12 @@ impl Host {
         }
     }
 
+    /// See [`Confirmation::is_retired`].
+    #[must_use]
+    pub fn is_retired(&self) -> bool {
+        self.guest().is_some_and(|guest| guest.confirmation.is_retired)
+    }
+
     /// Returns the address's standby, unless the record has dropped it.
     #[must_use]
     pub fn standby(&self) -> Option<&Standby> {
@@ -110,7 +116,7 @@ enum Contents {
     /// A released claim keeps its row, so that a repartition sees a higher version.
     Owner(Option<Claim>),
     /// A guest, or an address with a standby. Needs `Feature::Partners`.
-    Partnered(Vec<u8>, Hosting),
+    Partnered(Vec<u8>, Box<Hosting>),
 }
 
 impl Contents {
@@ -123,7 +129,7 @@ impl Contents {
                 state,
                 standby: None,
             }) => Self::Address(record, Some((owner, state))),
-            Some(hosting) => Self::Partnered(record, hosting),
+            Some(hosting) => Self::Partnered(record, Box::new(hosting)),
         }
     }
 
@@ -137,13 +143,22 @@ impl Contents {
         }
     }
 
+    fn standby(&self) -> Option<&Standby> {
+        match self {
+            Self::Partnered(_, hosting) => hosting.standby.as_ref(),
+            Self::Address(..) | Self::Owner(_) => None,
+        }
+    }
+
     fn decode(plain: &[u8]) -> postcard::Result<Self> {
         let mut fields = Fields(plain);
         let mut contents = fields.required()?;
-        if let Self::Partnered(_, hosting) = &mut contents
-            && let Owner::Partner(guest) = &mut hosting.owner
-        {
-            guest.confirmation = fields.added()?;
+        if let Self::Partnered(_, hosting) = &mut contents {
+            match (&mut hosting.owner, &mut hosting.standby) {
+                (Owner::Partner(guest), _) => guest.confirmation = fields.added()?,
+                (Owner::Account(_), Some(standby)) => standby.epochs = fields.added()?,
+                (Owner::Account(_), None) => {}
+            }
         }
         Ok(contents)
     }
@@ -325,7 +340,7 @@ fn host_of(database: &Database, contents: Contents) -> Result<Option<Host>, Stor
         Contents::Address(record, owned) => {
             (record, owned.map(|(owner, state)| Hosting::owned(owner, state)))
         }
-        Contents::Partnered(record, hosting) => (record, Some(hosting)),
+        Contents::Partnered(record, hosting) => (record, Some(*hosting)),
         Contents::Owner(_) => return Ok(None),
     };
     let record = Signed::from_stored(&record).map_err(|_| database.undecodable(&HOST))?;
@@ -371,10 +386,12 @@ async fn write_host_row(
 ) -> Result<(), StoreError> {
     let database = &transaction.database;
     let key = database.keys().account(id);
-    let sealed = match contents.guest() {
-        Some(guest) if database.features().enables(Feature::DerivedAccess) => {
+    let adds_fields = database.features().enables(Feature::DerivedAccess);
+    let sealed = match (contents.guest(), contents.standby()) {
+        (Some(guest), _) if adds_fields => {
             database.encrypt(place(&[&key]), &(contents, guest.confirmation))?
         }
+        (_, Some(standby)) if adds_fields => database.encrypt(place(&[&key]), &(contents, standby.epochs))?,
         _ => database.encrypt(place(&[&key]), contents)?,
     };
     let row = entity::Host {

@@ -1,6 +1,13 @@
 //! Other clusters of the network: their newest records and keys, the addresses that are hosted for each
 //! partner, and the directory's peers for the next start.
 
+mod guest;
+
+pub use guest::{
+    PushDelegation, VapidToken, deleted_guest_id, lowest_key_version, push_delegation, push_delegation_id,
+    put_push_delegation, raise_lowest_key_version,
+};
+
 use serde::Serialize;
 use std::collections::BTreeSet;
 use tim_core::id::Epoch;

@@ -18,13 +18,13 @@ const ALICE: Master = Master(1);
 /// A copy of it takes three steps.
 const LARGE: usize = 4_500_000;
 
-struct Sent {
+pub(super) struct Sent {
     id: String,
     mid: Option<i64>,
     content: Vec<u8>,
 }
 
-async fn send(cluster: &TestCluster, sender: &mut User, chat: &str, content: Vec<u8>) -> Sent {
+pub(super) async fn send(cluster: &TestCluster, sender: &mut User, chat: &str, content: Vec<u8>) -> Sent {
     let reservation = TimRequest {
         name: Some("file".to_owned()),
         size: Some(content.len() as i64),
@@ -47,7 +47,7 @@ async fn revoke(sender: &mut User, chat: &str, file: &Sent) {
     sender.client.send_struct(Command::Message, &message).await;
 }
 
-async fn assert_downloads(cluster: &TestCluster, user: &mut User, chat: &str, file: &Sent) {
+pub(super) async fn assert_downloads(cluster: &TestCluster, user: &mut User, chat: &str, file: &Sent) {
     let mut download = in_chat(op::DOWNLOAD, chat);
     download.mid = file.mid;
     let found = user.client.call(download).await.attachment.unwrap();

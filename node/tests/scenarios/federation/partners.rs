@@ -28,11 +28,11 @@ const BOB: Master = Master(2);
 const CAROL: Master = Master(3);
 
 /// A device, and its credential for the standby.
-struct Pass(&'static str, String);
+pub(super) struct Pass(pub(super) &'static str, pub(super) String);
 
 impl Pass {
     /// Logs in at the first host, and waits until the standby accepts the credential.
-    async fn issue(net: &Federation, owner: &mut Owner, device: &'static str) -> Self {
+    pub(super) async fn issue(net: &Federation, owner: &mut Owner, device: &'static str) -> Self {
         let mut user = owner.open(device).await;
         let pass = Self(
             device,
@@ -50,7 +50,7 @@ impl Pass {
         pass
     }
 
-    async fn log_in(&self, net: &Federation, site: usize) -> Option<User> {
+    pub(super) async fn log_in(&self, net: &Federation, site: usize) -> Option<User> {
         let mut auth = messenger_auth("", Some(self.0));
         (auth.name, auth.pwd) = (None, None);
         auth.extend
@@ -90,7 +90,7 @@ fn remove_device(id: &str) -> TimRequest {
     }
 }
 
-fn rows(net: &Federation, site: usize, table: &str) -> usize {
+pub(super) fn rows(net: &Federation, site: usize, table: &str) -> usize {
     let data = net[site].directory.path().join("data");
     crate::support::sqlite::sum(&data, &format!("SELECT COUNT(*) FROM {table}"))
 }

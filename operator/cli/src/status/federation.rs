@@ -26,6 +26,12 @@ pub struct FederationRow {
     pub owed: u64,
     /// Age of the oldest such change; null if nothing is owed.
     pub oldest_owed_seconds: Option<u64>,
+    /// Whether a peer could connect to the advertised border; absent until one has tried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reachable: Option<bool>,
+    /// The address of the partner's relay through which other clusters connect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<String>,
     /// The clusters that are the standby hosts of this one's users.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub partners: Vec<PartnerRow>,
@@ -77,6 +83,8 @@ pub(super) fn row(observation: &Observation) -> Option<FederationRow> {
         peers: directory.map(|report| report.peers),
         hosted: directory.map(|report| report.hosted),
         unpublished: directory.map(|report| report.unpublished),
+        reachable: directory.and_then(|report| report.reachable),
+        relay: directory.and_then(|report| report.relay.clone()),
         owed,
         oldest_owed_seconds: oldest.filter(|_| owed > 0),
     })
@@ -102,6 +110,13 @@ pub(super) fn lines(row: &FederationRow) -> Vec<String> {
         format!("  ID         {}", row.id),
         format!("  bootstrap  {bootstrap}"),
     ];
+    let answer = |is_reachable| if is_reachable { "yes" } else { "no" };
+    lines.extend(row.reachable.map(|is| format!("  reachable  {}", answer(is))));
+    lines.extend(
+        row.relay
+            .iter()
+            .map(|relay| format!("  relay      {}", sanitize(relay))),
+    );
     for partner in &row.partners {
         let PartnerRow { id, state, .. } = partner;
         let addresses = count(partner.addresses);
@@ -134,6 +149,8 @@ mod tests {
                 id: "ID".into(),
                 serves_directory: owed == 0,
                 peers: if owed == 0 { 2 } else { 0 },
+                reachable: (owed == 0).then_some(false),
+                relay: (owed == 0).then(|| "beta.example:5090".into()),
                 owed,
                 oldest_owed_seconds,
                 ..FederationStatus::default()
@@ -144,6 +161,9 @@ mod tests {
             counts(&observed),
             "Federation: peers 2, hosted 0, unpublished 0, owed 3 (oldest 14s)."
         );
+        let document = serde_json::to_value(row(&observed)).unwrap();
+        assert_eq!(document["reachable"], false);
+        assert_eq!(document["relay"], "beta.example:5090");
         observed.nodes[0].reply = None;
         assert_eq!(
             counts(&observed),

@@ -327,6 +327,7 @@ fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer(
     await_note(&bob, "are friends");
     let mut alice = chat(&place, "--cluster alpha --as alice --network");
     bob.await_output("before we are friends");
+    assert!(!bob.errors().contains("you and bob"), "{}", bob.errors());
     assert!(alice.finish().success(), "{}", alice.errors());
 
     for (line, note) in [

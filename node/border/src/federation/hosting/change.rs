@@ -38,8 +38,13 @@ impl Attempt<'_> {
         clusters.remove(&network.id());
         let mut work: Vec<Work> = clusters.into_iter().map(Work::Announce).collect();
         if service.addresses.hosting_state(&host).is_none() {
-            work.push(Work::Erase);
+            let may_keep = host.guest().is_some() && service.addresses.stores_confirmations();
+            work.push(if may_keep { Work::Retire } else { Work::Erase });
             return Ok(work);
+        }
+        work.extend(host.is_retired().then_some(Work::Retire));
+        if host.account().is_some() {
+            service.addresses.notify_standby_change(self.address).await;
         }
         if let Some(other) = service.addresses.other_host(&host) {
             network.mark_known(other);

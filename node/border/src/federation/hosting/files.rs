@@ -1,6 +1,7 @@
 //! Offers an address's attachments to its other host, which fetches those that it lacks. A move waits until
 //! it has them all.
 
+use super::other_host::client;
 use super::{Attempt, Followers, Retry};
 use crate::federation::Federation;
 use bytes::Bytes;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use tim_core::backoff::Backoff;
 use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Mid};
-use tim_federation::ClusterId;
+use tim_federation::{Address, ClusterId};
 use tim_node_network::MESSAGE_BYTES_MAX;
 use tim_node_runtime::peers::malformed;
 use tim_node_service::attachments::Standing;
@@ -112,6 +113,21 @@ pub(super) fn delay_ms(pass: &FilesPass) -> i64 {
     }
 }
 
+/// Returns whether the next pass is delayed because the missing files did not arrive.
+pub(super) fn is_backing_off(pass: Option<&FilesPass>) -> bool {
+    pass.is_some_and(|pass| pass.after.is_none() && pass.last.is_some_and(|last| last.stalled.is_some()))
+}
+
+/// Returns whether no pass has met an obstacle, so that the user does not know of one.
+fn is_unobstructed(pass: Option<&FilesPass>) -> bool {
+    pass.is_none_or(|pass| {
+        pass.last
+            .iter()
+            .chain([&pass.current])
+            .all(|tally| tally.stalled.is_none())
+    })
+}
+
 fn first_pass(other: ClusterId, is_final: bool) -> FilesPass {
     FilesPass {
         other,
@@ -134,6 +150,34 @@ impl Attempt<'_> {
         let pass = self.federation.service.addresses.files_pass(self.address).await?;
         if pass.is_none_or(|pass| pass.other != other) {
             self.restart_offers(other, false).await?;
+        }
+        Ok(())
+    }
+
+    /// Begins the next pass at once if the present state `is_due`. The last result stays until then. A move's
+    /// passes are frequent anyway.
+    #[crate::boxed]
+    pub(super) async fn hurry_offers(
+        &self,
+        other: ClusterId,
+        is_due: fn(Option<&FilesPass>) -> bool,
+    ) -> Result<(), Retry> {
+        let pass = self.federation.service.addresses.files_pass(self.address).await?;
+        let pass = pass.filter(|pass| pass.other == other);
+        if is_due(pass.as_ref())
+            && !pass.as_ref().is_some_and(|pass| pass.is_final)
+            && is_enabled(self.federation)
+        {
+            let next = FilesPass {
+                last: pass.and_then(|pass| pass.last),
+                ..first_pass(other, false)
+            };
+            let task = Work::Files(Box::new(next)).of(self.address);
+            self.federation
+                .runtime
+                .databases
+                .queue_hosting_task(&task)
+                .await?;
         }
         Ok(())
     }
@@ -175,6 +219,10 @@ impl Attempt<'_> {
         let (messages, next) = service.attachments.list_sent_by(&sender, pass.after).await?;
         let offered = timeout(OFFER_TIMEOUT, self.offer(&pass, &messages)).await;
         let standings = offered.unwrap_or(Err(Obstacle::Unreachable));
+        // The status reports the outage itself, and a retry follows its end sooner than the next pass.
+        if host.standby().is_some() && standings == Err(Obstacle::Unreachable) {
+            return Err("the standby does not respond".into());
+        }
         let standings =
             standings.unwrap_or_else(|obstacle| vec![Standing::Missing(Some(obstacle)); messages.len()]);
         advance(&mut pass, messages.into_iter().zip(standings), next);
@@ -198,6 +246,7 @@ impl Attempt<'_> {
             address: encode_address(&self.address),
             files: messages.iter().map(file).collect(),
             is_final: pass.is_final,
+            wants_offers: false,
         };
         let channel = self.federation.network.channel(pass.other).await;
         let client = HostingClient::new(channel.map_err(|_| Obstacle::Unreachable)?);
@@ -210,6 +259,36 @@ impl Attempt<'_> {
             _ => Err(Obstacle::Unreachable),
         }
     }
+}
+
+/// Asks a sender's other host to offer its files now, so that it learns why one cannot be copied. Otherwise
+/// that would take until its hourly pass.
+#[crate::boxed]
+pub(in crate::federation) async fn request_offers(federation: &Federation, sender: Address) {
+    let call = async {
+        let addresses = &federation.service.addresses;
+        let host = addresses.current_host(&sender).await?;
+        if let Some(other) = host.and_then(|host| addresses.other_host(&host)) {
+            let request = OfferFilesRequest {
+                address: encode_address(&sender),
+                wants_offers: true,
+                ..OfferFilesRequest::default()
+            };
+            timeout(
+                OFFER_TIMEOUT,
+                client(federation, other).await?.offer_files(request),
+            )
+            .await??;
+        }
+        Ok::<(), Retry>(())
+    };
+    if let Err(Retry { reason, .. }) = call.await {
+        tracing::debug!(reason, "a failed copy is left to the other host's next offer");
+    }
+}
+
+pub(super) fn retry_later(retry: Retry) -> Status {
+    unavailable(retry.reason)
 }
 
 /// Hides the error's details, which name this cluster's databases.
@@ -248,6 +327,13 @@ pub(super) async fn answer(
     network
         .charge(peer, request.files.len() / FILES_PER_EVENT, 0)
         .await;
+    if request.wants_offers {
+        let attempt = Attempt::of(federation, address);
+        attempt
+            .hurry_offers(peer, is_unobstructed)
+            .await
+            .map_err(retry_later)?;
+    }
     let awaits_messages = !request.is_final && service.addresses.hosting_state(&host) == Some(Copying);
     let sender = address.account();
     let mut states = Vec::new();

@@ -216,6 +216,33 @@ impl Attempt<'_> {
         }
     }
 
+    /// Follows a record that has dropped a guest, or has named this cluster again. While the record has the
+    /// same home and another standby, the copy stays until that standby has one, or for [`EXPIRY_MS`].
+    #[crate::boxed]
+    pub(super) async fn retire(&self) -> Followers {
+        let addresses = &self.federation.service.addresses;
+        let host = self.federation.runtime.databases.host(&self.address).await?;
+        let home = host.as_ref().and_then(Host::guest).map(|guest| guest.issuer);
+        let Some((host, home)) = host.zip(home) else {
+            return Ok(Vec::new());
+        };
+        if addresses.hosting_state(&host).is_some() {
+            addresses.reinstate_guest(self.address).await?;
+            return Ok(Vec::new());
+        }
+        let hosts = &host.record.hosts;
+        if hosts.len() > 1 && hosts.contains(&home) && self.age_ms <= EXPIRY_MS {
+            if !host.is_retired() {
+                addresses.retire_guest(self.address).await?;
+            }
+            if self.home_awaits_standby(&host, home).await? {
+                return Err("the new standby is copying the address".into());
+            }
+        }
+        addresses.erase_dropped_guest(self.address).await?;
+        Ok(Vec::new())
+    }
+
     #[crate::boxed]
     pub(super) async fn erase(&self) -> Followers {
         if self.age_ms <= EXPIRY_MS {

@@ -48,10 +48,7 @@ impl Attempt<'_> {
         let Some((host, other)) = host.zip(other) else {
             return Ok(Done::Followers(Vec::new()));
         };
-        let synced = match timeout(SYNC_TIMEOUT, self.sync_with(&host, other, false)).await {
-            Ok(synced) => synced,
-            Err(elapsed) => Err(elapsed.into()),
-        };
+        let synced = self.sync_in_time(&host, other, false).await;
         if synced.is_ok() || self.age_ms >= HOME_DOWN_AFTER_MS {
             addresses.note_comparison(&host, epoch).await?;
         }
@@ -69,6 +66,29 @@ impl Attempt<'_> {
         }
     }
 
+    /// [`Self::sync_with`] within [`SYNC_TIMEOUT`].
+    #[crate::boxed]
+    pub(super) async fn sync_in_time(
+        &self,
+        host: &Host,
+        other: ClusterId,
+        wants_conversations: bool,
+    ) -> Result<Synced, Retry> {
+        timeout(SYNC_TIMEOUT, self.sync_with(host, other, wants_conversations)).await?
+    }
+
+    /// Asks a dropped guest's home whether its new standby still lacks a complete copy.
+    #[crate::boxed]
+    pub(super) async fn home_awaits_standby(&self, host: &Host, home: ClusterId) -> Result<bool, Retry> {
+        let request = SyncAccountRequest {
+            record: host.record.bytes().clone(),
+            ..SyncAccountRequest::default()
+        };
+        let mut client = client(self.federation, home).await?;
+        let response = timeout(SYNC_TIMEOUT, client.sync_account(request)).await??;
+        Ok(response.into_inner().awaits_standby)
+    }
+
     fn sync_interval_ms(&self, host: &Host) -> i64 {
         let outage_ms = 1_000 * i64::from(self.federation.runtime.config.federation.standby_outage_seconds);
         if outage_ms == 0 || host.standby().is_none() {
@@ -84,7 +104,9 @@ impl Attempt<'_> {
         }
         self.ensure_offers(other).await?;
         if host.standby().is_some() && !synced.is_settled {
-            return Err("the standby is copying the address, or its partnership has ended".into());
+            return Err(
+                "the standby is copying the address, has a newer key, or is no longer a partner".into(),
+            );
         }
         // A guest's last copy is never given up.
         if synced.state == State::Active {
@@ -124,6 +146,7 @@ impl Attempt<'_> {
             wants_conversations,
             standby,
             is_guest: host.guest().is_some(),
+            push: self.federation.service.push.delegation(host).await?,
         })
     }
 
@@ -159,9 +182,22 @@ impl Attempt<'_> {
                 .await?;
         }
         let state = standby_state(&response);
+        // A standby that has copied the address again, or was restored, may lack files that it had.
+        if let Some(known) = host.standby().filter(|_| state == Some(StandbyState::Active)) {
+            let is_restored = known.epochs.standby != response.rewind_epoch;
+            if known.state != StandbyState::Active
+                || (is_restored && service.addresses.stores_confirmations())
+            {
+                self.restart_offers(other, false).await?;
+            }
+        }
         service
             .addresses
             .observe_other_host(host, other, (state, response.is_guest))
+            .await?;
+        service
+            .addresses
+            .note_standby_epoch(host, response.rewind_epoch)
             .await?;
         if !response.account.is_empty() {
             let theirs = AccountRecord::decode(&response.account)?;
@@ -178,7 +214,9 @@ impl Attempt<'_> {
         };
         Ok(Synced {
             state: response.state(),
-            is_settled: response.state() == State::Active && response.refusal() == Refusal::None,
+            is_settled: response.state() == State::Active
+                && response.refusal() == Refusal::None
+                && response.newer_key_version == 0,
             scopes: names.filter_map(|name| scope(decode_name(Some(name))?)).collect(),
         })
     }
@@ -215,7 +253,10 @@ pub(super) async fn request_states(
     }
 }
 
-async fn client(federation: &Federation, other: ClusterId) -> Result<HostingClient<Channel>, Retry> {
+pub(super) async fn client(
+    federation: &Federation,
+    other: ClusterId,
+) -> Result<HostingClient<Channel>, Retry> {
     let channel = federation.network.channel(other).await?;
     Ok(HostingClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
 }

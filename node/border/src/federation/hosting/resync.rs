@@ -1,5 +1,6 @@
-//! Makes partners compare their shared addresses after this node's start and after a rewind. Either host may
-//! have missed or lost a revocation, which would otherwise wait for the hourly sync.
+//! Makes partners compare their shared addresses after this node's start, and after a rewind of either. A
+//! host may have missed or lost a revocation or a whole guest, which would otherwise wait for the hourly
+//! sync.
 
 use crate::federation::Federation;
 use std::collections::BTreeMap;
@@ -12,37 +13,55 @@ use tim_node_runtime::Runtime;
 use tim_node_runtime::periodic::Periodic;
 use tim_store::HOSTED_PAGE;
 use tim_store::hosting_task::Work;
+use tokio::time::Instant;
 
 const POLL: Duration = Duration::from_secs(1);
 /// The pause after a full page, which keeps the syncs at 100 a second.
 const PAGE_PAUSE: Duration = Duration::from_millis(10 * HOSTED_PAGE as u64);
 
-/// The rewind epoch and feature level of each database's last pass. A higher level stores more of a sync.
-type Passes = BTreeMap<DatabaseName, (u64, FeatureLevel)>;
+/// The shortest time between two passes that partners cause.
+const PARTNER_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+struct Passes {
+    /// The rewind epoch, the feature level and [`Self::partner_changes`] at each database's last pass. A
+    /// higher level stores more of a sync.
+    last: BTreeMap<DatabaseName, (u64, FeatureLevel, u64)>,
+    partner_changes: u64,
+    /// When that last changed.
+    changed: Option<Instant>,
+}
 
 /// Never returns.
 #[crate::boxed]
 pub(in crate::federation) async fn run(federation: &Federation) {
     let runtime = &federation.runtime;
     Periodic::new(&runtime.health, "federation resync", POLL)
-        .run_with((&**runtime, Passes::new()), |(runtime, passes), _| {
-            queue_due(runtime, passes)
+        .run_with((federation, Passes::default()), |(federation, passes), _| {
+            queue_due(federation, passes)
         })
         .await;
 }
 
 #[crate::boxed]
-async fn queue_due(runtime: &Runtime, passes: &mut Passes) -> Result<(), Report> {
+async fn queue_due(federation: &Federation, passes: &mut Passes) -> Result<(), Report> {
+    let runtime = &federation.runtime;
     let databases = &runtime.databases;
-    let current = (databases.rewind_epoch(), databases.store().features().level());
+    let changes = federation.network.partner_changes();
+    if changes != passes.partner_changes && passes.changed.is_none_or(|at| at.elapsed() >= PARTNER_PAUSE) {
+        passes.partner_changes = changes;
+        passes.changed = Some(Instant::now());
+    }
+    let level = databases.store().features().level();
+    let current = (databases.rewind_epoch(), level, passes.partner_changes);
     let mut result = Ok(());
     for name in databases.migrated() {
-        let is_due = passes.get(&name) != Some(&current) && runtime.owns(Duty::Hosting(&name));
+        let is_due = passes.last.get(&name) != Some(&current) && runtime.owns(Duty::Hosting(&name));
         if !is_due || databases.error_at(&name).is_some() {
             continue;
         }
         match queue_all(runtime, &name).await {
-            Ok(()) => _ = passes.insert(name, current),
+            Ok(()) => _ = passes.last.insert(name, current),
             Err(report) => result = Err(report),
         }
     }

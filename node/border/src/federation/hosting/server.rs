@@ -1,22 +1,22 @@
 //! Serves an address's other host.
 
-use super::files;
+use super::{Attempt, files};
 use crate::federation::{Federation, caller, states};
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::border::account::AccountRecord;
-use tim_federation::{Address, HostRecord, Signed};
+use tim_federation::{Address, ClusterId, HostRecord, Signed};
 use tim_node_network::{Error, MESSAGE_BYTES_MAX};
 use tim_node_service::network::{Addresses, CredentialKey, Terms};
 use tim_peer::shipments::{decode_address, decode_name, encode_name};
 use tim_proto::federation::v1::hosting_server::{Hosting, HostingServer};
 use tim_proto::federation::v1::sync_account_response::State;
 use tim_proto::federation::v1::{
-    ConversationName, OfferFilesRequest, OfferFilesResponse, RequestStatesRequest, RequestStatesResponse,
-    StandbyRequest, SyncAccountRequest, SyncAccountResponse,
+    ConversationName, IsOnlineRequest, IsOnlineResponse, OfferFilesRequest, OfferFilesResponse,
+    RequestStatesRequest, RequestStatesResponse, StandbyRequest, SyncAccountRequest, SyncAccountResponse,
 };
 use tim_store::hosting_task::{Kind, Task, Work};
-use tim_store::{Host, HostingState};
+use tim_store::{Host, HostingState, StandbyState};
 use tonic::{Request, Response, Status};
 
 /// Maximum encoded size of a conversation's name.
@@ -40,7 +40,11 @@ impl Hosting for Handler {
         let request = request.into_inner();
         let record = network.verify(&request.record).map_err(invalid)?;
         let address = record.address;
-        let mut response = SyncAccountResponse::default();
+        let mut response = SyncAccountResponse {
+            // Before the rows are read, so that the state is not taken for one after a later rewind.
+            rewind_epoch: self.0.runtime.databases.rewind_epoch(),
+            ..SyncAccountResponse::default()
+        };
         let stored = |result: Result<Option<Host>, Report>| result.map_err(Error::Storage);
         if stored(service.addresses.current_host(&address).await)?.is_some() {
             network.learn(&record).await?;
@@ -50,7 +54,7 @@ impl Hosting for Handler {
             let addresses = &service.addresses;
             if standby.is_deleted {
                 addresses
-                    .erase_guest(address, peer)
+                    .erase_guest(address, peer, key)
                     .await
                     .map_err(Error::Storage)?;
                 return Ok(Response::new(response));
@@ -61,10 +65,14 @@ impl Hosting for Handler {
                     .await
                     .map_err(Error::Storage)?,
             );
+            let lowest = addresses.missed_deletion(peer, address, key).await;
+            response.newer_key_version = lowest.map_err(Error::Storage)?.unwrap_or(0);
         }
         let Some(host) = stored(self.0.runtime.databases.host(&address).await)? else {
             return Ok(Response::new(response));
         };
+        let standby = host.standby();
+        response.awaits_standby = standby.is_some_and(|standby| standby.state != StandbyState::Active);
         // Only a cluster that the address has named learns that the address is known here.
         if record.hosts.contains(&peer) && host.record.supersedes(Some(&record)) {
             response.record = host.record.bytes().clone();
@@ -87,6 +95,18 @@ impl Hosting for Handler {
             let theirs = AccountRecord::decode(&request.account).map_err(invalid)?;
             let synced = self.sync(&host, theirs, request.wants_conversations, &mut response);
             synced.await.map_err(Error::Storage)?;
+            if let Some(push) = request.push.filter(|_| response.state() != State::None) {
+                let adopted = service.push.adopt_delegation(&host, peer, push).await;
+                adopted.map_err(Error::Storage)?;
+            }
+            if request.is_guest {
+                // The standby calls after its start, which may have ended an obstacle.
+                let attempt = Attempt::of(&self.0, address);
+                attempt
+                    .hurry_offers(peer, files::is_backing_off)
+                    .await
+                    .map_err(files::retry_later)?;
+            }
             let bytes = response.account.len() + response.conversations.len() * NAME_BYTES;
             network.charge(peer, 0, bytes).await;
         }
@@ -102,6 +122,17 @@ impl Hosting for Handler {
         files::answer(&self.0, peer, request).await.map(Response::new)
     }
 
+    async fn is_online(
+        &self,
+        request: Request<IsOnlineRequest>,
+    ) -> Result<Response<IsOnlineResponse>, Status> {
+        let address = decode_address(&request.get_ref().address);
+        let address = address.ok_or_else(|| invalid("an address has 32 bytes"))?;
+        self.require_shared(&address, caller(&request)?).await?;
+        let is_online = !self.0.runtime.look_up(&address.account()).await.is_empty();
+        Ok(Response::new(IsOnlineResponse { is_online }))
+    }
+
     async fn request_states(
         &self,
         request: Request<RequestStatesRequest>,
@@ -111,19 +142,23 @@ impl Hosting for Handler {
         let named = decode_address(&request.address).zip(decode_name(request.conversation.as_ref()));
         let (address, conversation) =
             named.ok_or_else(|| invalid("expected an address and a conversation"))?;
-        let host = self.0.service.addresses.current_host(&address).await;
-        let host = host.map_err(Error::Storage)?;
-        if !host.is_some_and(|host| host.record.hosts.contains(&peer)) {
-            return Err(Status::permission_denied(
-                "the two clusters do not host the address together",
-            ));
-        }
+        self.require_shared(&address, peer).await?;
         let is_complete = states::push(&self.0, peer, &address, &conversation.id()).await?;
         Ok(Response::new(RequestStatesResponse { is_complete }))
     }
 }
 
 impl Handler {
+    async fn require_shared(&self, address: &Address, peer: ClusterId) -> Result<(), Status> {
+        let host = self.0.service.addresses.current_host(address).await;
+        match host.map_err(Error::Storage)? {
+            Some(host) if host.record.hosts.contains(&peer) => Ok(()),
+            _ => Err(Status::permission_denied(
+                "the two clusters do not host the address together",
+            )),
+        }
+    }
+
     /// Returns what a standby must know of its guest's access. `record` is the standby's.
     #[crate::boxed]
     async fn confirm_guest(
@@ -160,6 +195,7 @@ impl Handler {
         let service = &self.0.service;
         let address = host.record.address;
         let state = match service.addresses.hosting_state(host) {
+            Some(HostingState::Active) if service.addresses.is_recovering(host).await? => State::Copying,
             Some(HostingState::Active) => State::Active,
             Some(HostingState::Copying) if service.addresses.has_task(address, &[Kind::Join]).await? => {
                 State::Joining

@@ -82,7 +82,10 @@ impl Decrypter {
         let (messages, live) = match event {
             Event::Message { message, .. } | Event::Echo(message) => (std::slice::from_mut(message), true),
             Event::OfflineBatch { messages, .. } => (messages.as_mut_slice(), false),
-            Event::Frame(_) => return !self.buffering(is_forged(encryption, event)).await,
+            Event::Frame(_) => {
+                super::standby::observe(encryption, event);
+                return !self.buffering(is_forged(encryption, event)).await;
+            }
             _ => return true,
         };
         loop {

@@ -24,12 +24,27 @@ const BACKOFF_MIN: Duration = Duration::from_millis(250);
 
 pub(super) fn follow(encryption: &Encryption) {
     if let (Some(partner), Ok(runtime)) = (encryption.client().login.partner(), Handle::try_current()) {
-        runtime.spawn(run(Arc::downgrade(&encryption.0), partner.is_in_use.subscribe()));
+        let logins = partner.is_in_use.subscribe();
+        runtime.spawn(run(
+            Arc::downgrade(&encryption.0),
+            logins,
+            Arc::clone(&partner.changes),
+        ));
+    }
+}
+
+/// A `changed` event without a conversation may announce another standby.
+pub(super) fn observe(encryption: &Encryption, event: &crate::Event) {
+    let client = encryption.client();
+    if let Some(partner) = client.login.partner()
+        && let [crate::messenger::Update::Changed { chat: None }] = client.updates(event)[..]
+    {
+        partner.changes.notify_one();
     }
 }
 
 /// Acts after each login, until the application drops its handles or the client is closed.
-async fn run(shared: Weak<Shared>, mut logins: watch::Receiver<bool>) {
+async fn run(shared: Weak<Shared>, mut logins: watch::Receiver<bool>, changes: Arc<tokio::sync::Notify>) {
     let mut failures = 0;
     while let Some(encryption) = shared.upgrade().map(Encryption) {
         let is_at_standby = *logins.borrow_and_update();
@@ -57,8 +72,11 @@ async fn run(shared: Weak<Shared>, mut logins: watch::Receiver<bool>) {
         } else {
             failures.saturating_add(1)
         };
-        if let Ok(Err(_)) = timeout(pause, logins.changed()).await {
-            return;
+        tokio::select! {
+            () = changes.notified() => {}
+            login = timeout(pause, logins.changed()) => if let Ok(Err(_)) = login {
+                return;
+            },
         }
     }
 }

@@ -11,6 +11,7 @@ fn session(number: u64, class: i8, logged_in_ms: u64) -> SessionEntry {
         class: DeviceClass(class),
         generation: Generation(1),
         logged_in_ms,
+        sessions_max: 0,
         foreign: None,
     }
 }
@@ -51,6 +52,18 @@ fn sessions_in_other_data_centers_neither_evict_nor_are_evicted() {
         limits(1, 1).excess(vec![foreign(1), session(2, 1, 2), foreign(3)]),
         []
     );
+}
+
+#[test]
+fn limit_of_the_newest_session_replaces_the_configured_one() {
+    let guest = |number, sessions_max| SessionEntry {
+        sessions_max,
+        ..session(number, number as i8, number)
+    };
+    let three = vec![guest(1, 9), guest(2, 0), guest(3, 2)];
+    for configured in [1, 5] {
+        assert_eq!(numbers(&limits(configured, 1).excess(three.clone())), [1]);
+    }
 }
 
 #[test]

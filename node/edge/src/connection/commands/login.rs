@@ -165,6 +165,7 @@ fn accepted(
             class: live.class,
             generation: edge.runtime.engine.next_generation(),
             logged_in_ms: logged_in.logged_in_ms,
+            sessions_max: logged_in.sessions_max,
             foreign: None,
         },
     };

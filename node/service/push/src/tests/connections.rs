@@ -126,11 +126,11 @@ async fn forbidden_endpoints_cause_no_connection() {
         format!("https://push.test:{}/a", address.port()),
     ] {
         assert!(
-            matches!(web.send(&endpoint, 0).await, Err(Failure::Permanent(_))),
+            matches!(web.send(&endpoint, None, 0).await, Err(Failure::Permanent(_))),
             "{endpoint}"
         );
     }
-    assert_eq!(web.send("https://push.test/a", 0).await, non_global());
+    assert_eq!(web.send("https://push.test/a", None, 0).await, non_global());
     internal.assert_no_connection();
 }
 
@@ -147,14 +147,14 @@ async fn each_connection_checks_its_own_dns_answer_and_certificate() {
     ];
     let web = web(&fixture, answers, Some(|address| address == Ipv4Addr::LOCALHOST));
 
-    assert_eq!(web.send("https://push.test/a", 0).await, Ok(()));
-    assert_eq!(web.send("https://push.test/a", 0).await, non_global());
-    assert_eq!(web.send("https://push.test/a", 0).await, non_global());
+    assert_eq!(web.send("https://push.test/a", None, 0).await, Ok(()));
+    assert_eq!(web.send("https://push.test/a", None, 0).await, non_global());
+    assert_eq!(web.send("https://push.test/a", None, 0).await, non_global());
     internal.assert_no_connection();
 
     for expected in ["certificate", "no such host"] {
         let outcome = web
-            .send("https://other.push.test/a", 0)
+            .send("https://other.push.test/a", None, 0)
             .await
             .unwrap_err()
             .outcome(0);
@@ -208,19 +208,22 @@ async fn guard_and_certificate_check_apply_behind_a_proxy() {
         Some(|address| address == Ipv4Addr::LOCALHOST),
     );
 
-    assert_eq!(web.send("https://direct.push.test/a", 0).await, non_global());
+    assert_eq!(
+        web.send("https://direct.push.test/a", None, 0).await,
+        non_global()
+    );
     // The second attempt uses the cached lookup.
     for now in [0, 59] {
-        assert_eq!(web.send("https://push.test/a", now).await, non_global());
+        assert_eq!(web.send("https://push.test/a", None, now).await, non_global());
     }
-    let unlisted = web.send("https://other.test/a", 0).await;
+    let unlisted = web.send("https://other.test/a", None, 0).await;
     assert!(matches!(unlisted, Err(Failure::Permanent(_))), "{unlisted:?}");
     assert!(requests.lock().is_empty());
     internal.assert_no_connection();
 
     // At 120, the node cannot resolve the name, and leaves that to the proxy.
     for now in [60, 120] {
-        assert_eq!(web.send("https://push.test/a", now).await, Ok(()));
+        assert_eq!(web.send("https://push.test/a", None, now).await, Ok(()));
     }
     let heads = requests.lock().clone();
     assert_eq!(heads.len(), 2);
@@ -230,7 +233,7 @@ async fn guard_and_certificate_check_apply_behind_a_proxy() {
     );
 
     let outcome = web
-        .send("https://other.push.test/a", 0)
+        .send("https://other.push.test/a", None, 0)
         .await
         .unwrap_err()
         .outcome(0);

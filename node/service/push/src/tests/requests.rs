@@ -56,7 +56,7 @@ async fn tokens_are_reused_and_renewed_in_time() {
     let origin = &fixture.config.web.exempt_origins[0];
     for (hours, expiry_hours) in [(0, 12), (1, 12), (11, 23)] {
         let web = providers.web.as_ref().unwrap();
-        web.send(&endpoint, NOW + hours * 3_600).await.unwrap();
+        web.send(&endpoint, None, NOW + hours * 3_600).await.unwrap();
         let expected =
             json!({"aud": origin, "sub": "mailto:admin@chat.test", "exp": NOW + expiry_hours * 3_600});
         assert_eq!(claims(&received()), expected);

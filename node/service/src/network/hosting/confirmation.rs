@@ -11,7 +11,8 @@ use tim_core::feature::Feature;
 use tim_federation::{Address, ClusterId};
 use tim_node_runtime::{clock, random};
 use tim_proto::federation::v1::StandbyRequest;
-use tim_store::{Account, Confirmation, Host};
+use tim_store::hosting_task::{Kind, Work};
+use tim_store::{Account, Confirmation, Host, Owner};
 
 /// A credential key as its home has sent it.
 #[derive(Clone, Copy)]
@@ -39,6 +40,7 @@ impl CredentialKey {
 pub struct Terms {
     deadline_ms: Option<i64>,
     forbids_erasure: bool,
+    sessions_max: u8,
 }
 
 impl Terms {
@@ -48,17 +50,21 @@ impl Terms {
         Self {
             deadline_ms: (outage_ms > 0).then(|| clock::wall_ms() + outage_ms),
             forbids_erasure: request.forbids_erasure,
+            // Each session of a guest needs a named device, and an address has far fewer.
+            sessions_max: request.sessions_max.try_into().unwrap_or(u8::MAX),
         }
     }
 
     pub(super) fn apply_to(self, confirmation: &mut Confirmation) {
         confirmation.deadline_ms = self.deadline_ms;
         confirmation.forbids_erasure = self.forbids_erasure;
+        confirmation.sessions_max = self.sessions_max;
     }
 }
 
 impl Addresses {
-    pub(super) fn stores_confirmations(&self) -> bool {
+    /// Returns whether every node knows the fields and tasks of feature level 7.
+    pub fn stores_confirmations(&self) -> bool {
         let features = self.runtime.databases.store().features();
         features.enables(Feature::DerivedAccess)
     }
@@ -80,6 +86,7 @@ impl Addresses {
             key_version: stamp.as_millis(),
             outage_seconds: self.runtime.config.federation.standby_outage_seconds,
             forbids_erasure: !self.runtime.config.accounts.erase_others_messages,
+            sessions_max: self.runtime.config.sessions.per_account_max,
         }))
     }
 
@@ -119,7 +126,7 @@ impl Addresses {
         // Without a version to compare, the revocation could be older than the guest, whose copy may be the
         // last one.
         if response.is_deleted && known_version > 0 {
-            self.erase_guest(address, home).await?;
+            self.erase_guest(address, home, key).await?;
         }
         Ok(())
     }
@@ -169,10 +176,38 @@ impl Addresses {
     }
 
     /// Records that a guest has been compared with its home under a rewind epoch, or that the home is down.
+    /// After a rewind, either of the two then recovers the address's conversations.
     #[crate::boxed]
     pub async fn note_comparison(&self, host: &Host, epoch: u64) -> Result<(), Report> {
-        self.change_confirmation(host, &|confirmation| confirmation.epoch = epoch)
-            .await
+        let of_guest = host.guest().map(|guest| guest.confirmation.epoch);
+        let noted = of_guest.or_else(|| Some(host.standby()?.epochs.home));
+        if noted.is_none_or(|noted| noted == epoch) || !self.stores_confirmations() {
+            return Ok(());
+        }
+        let note = |host: &mut Option<Host>| {
+            let hosting = host.as_mut().and_then(|host| host.hosting.as_mut());
+            match hosting.map(|hosting| (&mut hosting.owner, &mut hosting.standby)) {
+                Some((Owner::Partner(guest), _)) => guest.confirmation.epoch = epoch,
+                Some((_, Some(standby))) => standby.epochs.home = epoch,
+                _ => return Vec::new(),
+            }
+            vec![Work::Recover]
+        };
+        let databases = &self.runtime.databases;
+        databases.change_host_queuing(&host.record.address, &note).await?;
+        Ok(())
+    }
+
+    /// Returns whether a guest may lack what a rewind has lost here.
+    #[crate::boxed]
+    pub async fn is_recovering(&self, host: &Host) -> Result<bool, Report> {
+        let Some(guest) = host.guest().filter(|_| self.stores_confirmations()) else {
+            return Ok(false);
+        };
+        let epoch = self.runtime.databases.rewind_epoch();
+        // The task is queued together with the first epoch that it covers.
+        Ok(guest.confirmation.epoch != epoch
+            || (epoch > 0 && self.has_task(host.record.address, &[Kind::Recover]).await?))
     }
 
     #[crate::boxed]
@@ -198,10 +233,14 @@ impl Addresses {
 
     /// Gives an address the stamp of its standby's key, if a rewind has lost that revocation here. The
     /// credentials that were issued since then stay valid.
+    ///
+    /// A partner must not move the stamp ahead, so a version from a fast clock has no effect until its time
+    /// has come. Any write would queue the next sync at once.
     #[crate::boxed]
-    pub async fn restore_revocation(&self, address: &Address, key_version: i64) -> Result<(), Report> {
-        // A partner must not move the stamp far ahead. A later sync restores what a fast clock has written.
-        let revoked_ms = key_version.min(clock::wall_ms());
+    pub async fn restore_revocation(&self, address: &Address, revoked_ms: i64) -> Result<(), Report> {
+        if revoked_ms > clock::wall_ms() {
+            return Ok(());
+        }
         let raise = |account: &mut Account| {
             let is_lost = account.security_stamp().as_millis() < revoked_ms;
             if is_lost {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_federation::{Address, Conversation};
 use tim_store::hosting_task::Kind;
+use tim_store::peer::PushDelegation;
 use tim_store::{Host, Owner, Removal};
 
 /// The pause between two pieces of a conversation, so that other writers hardly wait.
@@ -50,6 +51,9 @@ impl Addresses {
         }
         let end = |host: &mut Option<Host>| host.iter_mut().for_each(|host| host.hosting = None);
         if let Owner::Partner(guest) = &hosting.owner {
+            databases
+                .put_push_delegation(&address, &PushDelegation::default())
+                .await?;
             databases.remove_guest(&guest.sponsor, address).await?;
         }
         databases.change_host(&address, &end).await?;

@@ -59,6 +59,7 @@ impl Addresses {
                     Refusal::None
                 })
             }
+            None if self.missed_deletion(caller, record.address, key).await?.is_some() => Ok(Refusal::None),
             None => match network.guest_limit(caller) {
                 Some(limit) => self.admit_guest(caller, newest, key, terms, limit).await,
                 None => Ok(Refusal::NotPartner),
@@ -130,13 +131,40 @@ impl Addresses {
         Ok(Refusal::None)
     }
 
-    /// Erases a guest whose user the other host has deleted.
+    /// Returns the lowest acceptable version if `key` dates from before the deletion of the address's owner.
+    /// The home has then been restored, and must revoke the credentials that its backup has brought back.
     #[crate::boxed]
-    pub async fn erase_guest(&self, address: Address, caller: ClusterId) -> Result<(), Report> {
+    pub async fn missed_deletion(
+        &self,
+        home: ClusterId,
+        address: Address,
+        key: CredentialKey,
+    ) -> Result<Option<i64>, Report> {
+        let lowest = self.runtime.databases.lowest_key_version(&home, &address).await?;
+        Ok((1..lowest).contains(&key.version).then_some(lowest))
+    }
+
+    /// Erases a guest whose user the other host has deleted. `key` came with that notice.
+    #[crate::boxed]
+    pub async fn erase_guest(
+        &self,
+        address: Address,
+        caller: ClusterId,
+        key: CredentialKey,
+    ) -> Result<(), Report> {
         let host = self.current_host(&address).await?;
-        if host.is_none_or(|host| self.other_host(&host) != Some(caller)) {
+        let Some(host) = host.filter(|host| host.guest().is_some() && self.other_host(host) == Some(caller))
+        else {
             return Ok(());
+        };
+        if self.stores_confirmations() {
+            // The deletion has raised the version, and no credential was issued afterwards.
+            let databases = &self.runtime.databases;
+            databases
+                .raise_lowest_key_version(&caller, &address, key.version)
+                .await?;
         }
+        self.adopt_key(&host, caller, key).await?;
         self.change_guest(address, &|_, state| {
             *state = HostingState::Erasing;
             vec![Work::Erase]

@@ -1,7 +1,7 @@
 //! The requests that add or remove a host. Each returns once its work is durable.
 
 use super::moving;
-use super::standby::new_standby;
+use super::retirement::keeps_copy;
 use crate::error::{Error, NetworkError};
 use crate::network::Addresses;
 use tim_core::id::{AccountId, ConversationId};
@@ -33,7 +33,9 @@ impl Addresses {
         }
         let copies = self.named_copies(address, contacts, rooms).await?;
         let join = |host: &mut Option<Host>| {
-            let before = host.as_ref().filter(|host| host.hosting.is_some());
+            let before = host
+                .as_ref()
+                .filter(|host| host.hosting.is_some() && !keeps_copy(host));
             let state = match before.map(|host| self.hosting_state(host)) {
                 Some(None) => return Vec::new(),
                 state => state.flatten(),
@@ -59,7 +61,7 @@ impl Addresses {
                 .filter(|kept| record.hosts.contains(&kept.cluster));
             let standby = kept
                 .cloned()
-                .or_else(|| partner.map(|partner| new_standby(partner, true)));
+                .or_else(|| partner.map(|partner| self.new_standby(partner, true)));
             // The other host must learn that it is a standby, or that this cluster no longer is.
             work.extend((partner.is_some() || before.and_then(Host::guest).is_some()).then_some(Work::Sync));
             let record = record.clone();

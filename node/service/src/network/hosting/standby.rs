@@ -3,12 +3,31 @@
 use crate::error::Error;
 use crate::network::Addresses;
 use crate::principal::Principal;
+use std::sync::Arc;
+use std::time::Duration;
 use tim_catalogue::Report;
-use tim_federation::ClusterId;
+use tim_core::id::AccountId;
+use tim_federation::{Address, ClusterId};
+use tim_node_network::Network;
 use tim_node_runtime::random;
-use tim_store::hosting_task::Work;
-use tim_store::{Host, HostingState, Standby, StandbyState};
-use tim_wire::complete::standby;
+use tim_node_runtime::session::Relayed;
+use tim_store::attachment::Obstacle;
+use tim_store::hosting_task::{FileTally, FilesPass, Work};
+use tim_store::{Epochs, Host, HostingState, Standby, StandbyState};
+use tim_wire::complete::{TimEvent, event, standby};
+use tim_wire::{Encoding, WireStruct as _};
+
+/// How long a request waits for a link to a host.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Whether a standby could take over now.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::network) struct Readiness {
+    pub(in crate::network) cluster: ClusterId,
+    /// A value of [`standby`]. Released clients know no others.
+    pub(in crate::network) state: &'static str,
+    pub(in crate::network) is_unreachable: bool,
+}
 
 impl Addresses {
     /// Returns the credential of the caller's device for its address's standby, if it has one.
@@ -64,7 +83,7 @@ impl Addresses {
             let Some(hosting) = unchanged.and_then(|stored| stored.hosting.as_mut()) else {
                 return Vec::new();
             };
-            let adopted = || new_standby(other, false);
+            let adopted = || self.new_standby(other, false);
             hosting.standby = state.map(|state| Standby {
                 state,
                 ..host.standby().cloned().unwrap_or_else(adopted)
@@ -75,42 +94,143 @@ impl Addresses {
         let databases = &self.runtime.databases;
         databases
             .change_host_queuing(&host.record.address, &change)
-            .await
-            .map(drop)
+            .await?;
+        if known.is_none() {
+            self.notify_standby_change(host.record.address).await;
+        }
+        Ok(())
     }
 
-    /// Returns the host at which an address is a guest, and a value of [`standby`].
-    pub(in crate::network) fn standby_of(&self, host: &Host) -> Option<(ClusterId, &'static str)> {
-        let network = self.network.as_ref()?;
-        if let Some(guest) = host.guest() {
+    /// Records a standby's response to a sync, which it has given under a rewind epoch.
+    #[crate::boxed]
+    pub async fn note_standby_epoch(&self, host: &Host, epoch: u64) -> Result<(), Report> {
+        let noted = host.standby().filter(|_| self.stores_confirmations());
+        let Some(noted) = noted.filter(|noted| noted.epochs.standby != epoch) else {
+            return Ok(());
+        };
+        let note = |stored: &mut Option<Host>| {
+            let standby = stored
+                .as_mut()
+                .and_then(|stored| stored.hosting.as_mut()?.standby.as_mut());
+            if let Some(standby) = standby.filter(|standby| standby.cluster == noted.cluster) {
+                standby.epochs.standby = epoch;
+            }
+        };
+        let databases = &self.runtime.databases;
+        databases.change_host(&host.record.address, &note).await.map(drop)
+    }
+
+    /// Queues a sync if an account is an address with a standby. A local account costs no query.
+    #[crate::boxed]
+    pub(crate) async fn sync_standby(&self, account: &AccountId) -> Result<(), Report> {
+        let Some(address) = self.address_of(account) else {
+            return Ok(());
+        };
+        let databases = &self.runtime.databases;
+        if databases
+            .host(&address)
+            .await?
+            .as_ref()
+            .and_then(Host::standby)
+            .is_some()
+        {
+            databases.queue_hosting_task(&Work::Sync.of(address)).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes an address's open devices request the credential for its present standby, with a `changed` event
+    /// that names no conversation. It is best effort.
+    #[crate::boxed]
+    pub async fn notify_standby_change(&self, address: Address) {
+        let event = TimEvent {
+            kind: event::CHANGED.to_owned(),
+            ..TimEvent::default()
+        };
+        let sessions = self.runtime.look_up(&address.account()).await;
+        let relayed = Relayed::Event(event.encode_payload(Encoding::Thrift));
+        self.runtime
+            .relay(&sessions.into_iter().collect(), &[], &Arc::new(relayed));
+    }
+
+    /// Returns the state of the host at which an address is a guest. `files` is this cluster's task that
+    /// offers the address's files to its other host.
+    #[crate::boxed]
+    pub(in crate::network) async fn standby_of(
+        &self,
+        host: &Host,
+        files: Option<&FilesPass>,
+    ) -> Result<Option<Readiness>, Report> {
+        let network = self.network.as_ref();
+        if let Some((network, guest)) = network.zip(host.guest()) {
             let state = match self.hosting_state(host) {
                 _ if network.has_partnership_ended(guest.sponsor) == Some(true) => standby::ENDING,
-                Some(HostingState::Active) => standby::ACTIVE,
+                Some(HostingState::Active) if !self.is_recovering(host).await? => standby::ACTIVE,
                 _ => standby::COPYING,
             };
-            return Some((network.id(), state));
+            return Ok(Some(Readiness {
+                cluster: network.id(),
+                state,
+                is_unreachable: false,
+            }));
         }
-        let own = host.standby()?;
+        let Some((network, own)) = network.zip(host.standby()) else {
+            return Ok(None);
+        };
         // Otherwise the partnership is another cluster's, and only the standby knows its state.
         let has_ended = network
             .has_partnership_ended(own.cluster)
             .filter(|_| own.is_requested);
+        let (is_unreachable, is_restored) = match network.partner_contact(own.cluster) {
+            Some(contact) => (contact.has_failed, contact.rewind_epoch > own.epochs.standby),
+            None => (!is_reachable(network, own.cluster).await, false),
+        };
         let state = match (has_ended, own.state) {
             (Some(true), _) | (None, StandbyState::Ending) => standby::ENDING,
             _ if network.is_partner_storage_full(own.cluster) => standby::FULL,
             (_, StandbyState::Full) => standby::FULL,
-            (_, StandbyState::Active) => standby::ACTIVE,
+            _ if is_unreachable || (is_restored && self.stores_confirmations()) => standby::COPYING,
+            (_, StandbyState::Active) => files.map_or(standby::ACTIVE, state_of_files),
             (_, StandbyState::Copying | StandbyState::Ending) => standby::COPYING,
         };
-        Some((own.cluster, state))
+        Ok(Some(Readiness {
+            cluster: own.cluster,
+            state,
+            is_unreachable,
+        }))
+    }
+
+    pub(super) fn new_standby(&self, cluster: ClusterId, is_requested: bool) -> Standby {
+        Standby {
+            cluster,
+            secret: random::bytes(),
+            is_requested,
+            state: StandbyState::Copying,
+            epochs: Epochs {
+                home: self.runtime.databases.rewind_epoch(),
+                standby: 0,
+            },
+        }
     }
 }
 
-pub(super) fn new_standby(cluster: ClusterId, is_requested: bool) -> Standby {
-    Standby {
-        cluster,
-        secret: random::bytes(),
-        is_requested,
-        state: StandbyState::Copying,
+/// Returns the value of [`standby`] for a standby that has every conversation.
+fn state_of_files(pass: &FilesPass) -> &'static str {
+    match pass.last {
+        Some(tally) if tally.copied == tally.files => standby::ACTIVE,
+        Some(FileTally {
+            stalled: Some((Obstacle::NoStore | Obstacle::OverQuota, ..)),
+            ..
+        }) => standby::FULL,
+        _ => standby::COPYING,
     }
+}
+
+/// Returns whether a cluster has a link or accepts one.
+#[crate::boxed]
+pub(in crate::network) async fn is_reachable(network: &Network, id: ClusterId) -> bool {
+    matches!(
+        tokio::time::timeout(PROBE_TIMEOUT, network.channel(id)).await,
+        Ok(Ok(_))
+    )
 }

@@ -44,7 +44,7 @@ wire_struct! {
         /// The state of that host: `copying`, `active`, `full` or `ending`.
         optional 16 "standbyState" standby_state: String,
         /// `findAddress` in a local account's session: the IDs of the hosts that do not respond, if the
-        /// address has two.
+        /// address has two. `network`: the standby's ID, while it does not respond.
         optional 17 "unreachable" unreachable: Vec<String>,
     }
 }
@@ -77,11 +77,11 @@ pub mod hosting {
 pub mod standby {
     //! Values of `TimNetwork.standbyState`.
 
-    /// The standby does not have all conversations yet.
+    /// The standby lacks conversations or files that it is going to copy, or does not respond.
     pub const COPYING: &str = "copying";
     /// Devices can fail over to it.
     pub const ACTIVE: &str = "active";
-    /// Its quota for this cluster's users is used up, so it lacks the address or its newest messages.
+    /// Its quota for this cluster's users is used up, so it lacks the address, its newest messages or files.
     pub const FULL: &str = "full";
     /// The partnership has ended. The standby deletes its copy after 30 days.
     pub const ENDING: &str = "ending";

@@ -61,6 +61,10 @@ pub struct Confirmation {
     pub epoch: u64,
     /// Whether the home keeps its users from erasing other people's messages.
     pub forbids_erasure: bool,
+    /// The home's limit of the address's sessions, or 0 if it sends none.
+    pub sessions_max: u8,
+    /// Whether the record has dropped this cluster, which only keeps its copy until the new standby has one.
+    pub is_retired: bool,
 }
 
 /// The host at which an address of a local account is a guest.
@@ -73,6 +77,16 @@ pub struct Standby {
     pub is_requested: bool,
     /// Its last response.
     pub state: StandbyState,
+    /// Stored after the row's other fields, from `Feature::DerivedAccess` on.
+    #[serde(skip)]
+    pub epochs: Epochs,
+}
+
+/// The rewind epochs of a home and its standby at their last sync. The fields are fixed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Epochs {
+    pub home: u64,
+    pub standby: u64,
 }
 
 /// What a standby has reported.

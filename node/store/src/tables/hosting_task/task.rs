@@ -70,6 +70,10 @@ pub enum Work {
     /// Periodically offers the address's attachments to its other host. Needs
     /// `Feature::ReplicatedAttachments`.
     Files(Box<FilesPass>),
+    /// Fetches from the other host what a rewind has lost here. Needs `Feature::DerivedAccess`.
+    Recover,
+    /// Keeps a dropped guest's copy until its new standby has one. Needs `Feature::DerivedAccess`.
+    Retire,
 }
 
 /// The state of the passes over an address's attachments.
@@ -120,6 +124,8 @@ pub enum Kind {
     Erase = 14,
     Rekey = 15,
     Files = 16,
+    Recover = 17,
+    Retire = 18,
 }
 
 /// The ID that determines a task's slot.
@@ -167,6 +173,8 @@ impl Work {
             Self::Erase => Kind::Erase,
             Self::Rekey(_) => Kind::Rekey,
             Self::Files(_) => Kind::Files,
+            Self::Recover => Kind::Recover,
+            Self::Retire => Kind::Retire,
         }
     }
 

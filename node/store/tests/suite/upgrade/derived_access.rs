@@ -23,6 +23,8 @@ fn guest() -> Host {
             deadline_ms: Some(6),
             epoch: 7,
             forbids_erasure: true,
+            sessions_max: 8,
+            is_retired: true,
         },
     };
     Host {

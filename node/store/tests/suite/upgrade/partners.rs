@@ -23,6 +23,7 @@ fn hosts() -> [Host; 2] {
         secret: [6; 32],
         is_requested: true,
         state: StandbyState::Ending,
+        epochs: tim_store::Epochs::default(),
     };
     let owners = [
         (21, Owner::Partner(guest), None),

@@ -126,6 +126,7 @@ impl World {
             class,
             generation: Generation(1),
             logged_in_ms: self.now,
+            sessions_max: 0,
             foreign: None,
         };
         let registration = Registration { account, entry };

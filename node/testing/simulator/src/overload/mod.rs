@@ -133,6 +133,7 @@ impl World {
             class: DeviceClass(1),
             generation: Generation(1),
             logged_in_ms: 0,
+            sessions_max: 0,
             foreign: None,
         };
         let account = AccountId::new(format!("a{}", self.sessions.len())).unwrap();

@@ -101,6 +101,7 @@ impl Cluster {
             class: DeviceClass(1),
             generation: Generation(1),
             logged_in_ms: self.now,
+            sessions_max: 0,
             foreign: None,
         };
         self.post(0, node, Input::SessionOpened(Registration { account, entry }));

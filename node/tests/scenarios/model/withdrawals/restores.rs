@@ -138,17 +138,8 @@ async fn restored_home_revives_no_standby_credential_or_removed_device() {
     for seconds in [0, 2, 5, CLOSING_SECONDS] {
         run.world.advance(seconds).await;
         let mut ended = standby_credentials(&run);
-        ended.retain(|(user, _, expected)| *expected == Answer::Refused && user.way != Way::Deletion);
+        ended.retain(|(.., expected)| *expected == Answer::Refused);
         assert_first_answers(&run.world, ended).await;
-    }
-    // The standby has erased a deleted account's address, and takes the restored one for a new guest.
-    let deleted = run.users.iter().find(|user| user.way == Way::Deletion).unwrap();
-    deleted.withdraw(&run.world).await;
-    for client in deleted.derived().filter(|client| client.proof == Proof::Standby) {
-        eventually("the repeated deletion ends the credential", async || {
-            client.attempt(&run.world, 1).await == Answer::Refused
-        })
-        .await;
     }
     for user in run.users.iter().filter(|user| user.way.removes_devices()) {
         assert_removed_again(&run, user).await;

@@ -123,13 +123,20 @@ impl NetworkDocument {
 }
 
 /// Returns what the user must know about a standby that does not protect them.
-pub(super) fn standby_note(network: &Network) -> Option<&'static str> {
-    match network.standby_state? {
-        StandbyState::Full => Some("Your standby host has no room for your chats. Tell your administrator."),
-        StandbyState::Ending => Some(
+pub(super) fn standby_note(network: &Network) -> Option<String> {
+    let note = match (network.standby_state?, &network.files_obstacle) {
+        (StandbyState::Ending, _) => {
             "Your standby host is no longer a partner, and deletes its copy after 30 days. To keep two hosts, run \
-             tim network join here for another partner, or on another cluster with --replace.",
-        ),
-        _ => None,
-    }
+             tim network join here for another partner, or on another cluster with --replace."
+        }
+        _ if !network.unreachable.is_empty() => {
+            "Your standby host does not respond, so it cannot take over now."
+        }
+        (_, Some(obstacle)) => {
+            return Some(format!("Your standby host lacks files: {}.", sanitize(obstacle)));
+        }
+        (StandbyState::Full, _) => "Your standby host has no room for your chats. Tell your administrator.",
+        _ => return None,
+    };
+    Some(note.to_owned())
 }

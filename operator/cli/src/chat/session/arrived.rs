@@ -113,6 +113,8 @@ impl Session<'_> {
             }
             return match message.room_node() {
                 Some(room) => self.room_notice(message.bn_type.unwrap_or_default(), room, &from),
+                // An own action arrives like this if the device must confirm it.
+                None if from == self.client.node() => self.echo(message).await,
                 None => self.notice(message.bn_type.unwrap_or_default(), &from).await,
             };
         }

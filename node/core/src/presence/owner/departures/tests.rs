@@ -19,6 +19,7 @@ fn session(account: &AccountId, number: u64, at: &str) -> Registration {
         class: DeviceClass(1),
         generation: Generation(1),
         logged_in_ms: number,
+        sessions_max: 0,
         foreign: None,
     };
     Registration {

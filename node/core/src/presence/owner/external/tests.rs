@@ -73,6 +73,7 @@ impl Rig {
             class: DeviceClass(1),
             generation: Generation(1),
             logged_in_ms: number,
+            sessions_max: 0,
             foreign: None,
         };
         let account = self.alice.clone();
