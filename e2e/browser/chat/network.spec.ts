@@ -243,6 +243,7 @@ test.describe("with partners", () => {
     await receives(bob, "through the standby");
     await say(bob, "still here");
     await receives(alice, "still here");
+    await expect(alice.at(".mine .meta").filter({ hasText: "on one server only" })).toHaveCount(1);
     await alice.saveScreenshot("standby-in-use");
     await alice.page.reload();
     await receives(alice, "before the outage");

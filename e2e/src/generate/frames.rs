@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use tim_client::wire::complete::{
     TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant, TimHistoryItem,
     TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits, TimLinkPreview,
-    TimNetwork, TimOpenRoom, TimPerson, TimPush, TimReaction, TimReceipt, TimRequest, TimResponse,
-    TimSessionName,
+    TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush, TimReaction, TimReceipt,
+    TimRequest, TimResponse, TimSessionName,
 };
 use tim_client::wire::extension;
 use tim_client::wire::extension::mailbox::{
@@ -384,6 +384,16 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
         TimNetwork::FIELDS,
     ),
     ("TimHost", "A cluster in the network.", TimHost::FIELDS),
+    (
+        "TimOutbox",
+        "The writes that an address's [other host](network.md#the-outbox) lacks.",
+        TimOutbox::FIELDS,
+    ),
+    (
+        "TimOutboxEvent",
+        "A signed event of a conversation.",
+        TimOutboxEvent::FIELDS,
+    ),
     (
         "TimMailboxRequest",
         "The arguments of a [mailbox](private-contacts.md#mailboxes) operation.",

@@ -54,6 +54,8 @@ export class Chat {
   private;
   /** Undefined until it is loaded, and on an older server. @type {DirectorySettings | undefined} */
   directory;
+  /** An address's writes that have not reached its other host for a while. @type {Events["waiting"]} */
+  waiting = [];
   /** Whether a call is ringing or in progress. */
   inCall = false;
   /** The messages and edits that have left the composer, but may not be in the outbox yet. */

@@ -357,6 +357,14 @@ impl Transfer {
         encode(self).into()
     }
 
+    /// Returns the header of an encoded transfer, without checking its signature.
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn peek(encoded: &[u8]) -> Result<Header, Error> {
+        Header::from_stored(&decode::<Self>(encoded)?.header)
+    }
+
     /// Returns a stored event as a shipper reads it: the submission that was merged, with the encoded
     /// transfer as its body.
     ///

@@ -189,6 +189,7 @@ mod federation {
     mod lying_peer;
     mod moving;
     mod outages;
+    mod outbox;
     mod partners;
     mod relay;
     mod rooms;

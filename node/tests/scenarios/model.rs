@@ -23,6 +23,7 @@ mod frames;
 mod gaps;
 mod generator;
 mod hook;
+mod hosts;
 mod imports;
 mod lists;
 mod mailboxes;

@@ -36,11 +36,26 @@ impl LocalServer {
     /// # Errors
     /// There is no such cluster, or none of its nodes is running.
     pub async fn find(global: &Global, cluster: Option<&str>) -> Outcome<Self> {
+        Self::find_nodes(global, cluster, true).await
+    }
+
+    /// Like [`Self::find`], and includes the last addresses of the nodes that are not running.
+    ///
+    /// # Errors
+    /// There is no such cluster, or it has never run.
+    pub async fn find_stopped(global: &Global, cluster: Option<&str>) -> Outcome<Self> {
+        Self::find_nodes(global, cluster, false).await
+    }
+
+    async fn find_nodes(global: &Global, cluster: Option<&str>, must_run: bool) -> Outcome<Self> {
         let target = LocalTarget::open(global)?;
         let cluster = find_cluster(&target, cluster).await?;
         let seen = view::observe(target.directory(), &cluster, LOOK_MAX).await;
         let seen = seen.map_err(|error| Failure::unexpected(&error))?;
-        let running = seen.nodes.iter().filter(|node| node.running && node.wanted);
+        let running = seen
+            .nodes
+            .iter()
+            .filter(|node| (node.running || !must_run) && node.wanted);
         let urls: Vec<String> = running
             .filter_map(|node| Some(node.record.as_ref()?.client_url()))
             .collect();

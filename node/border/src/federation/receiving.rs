@@ -17,6 +17,7 @@ use crate::shared::shipments::encode_answer;
 use batch::{Batch, next_batch};
 use former_hosts::FormerHosts;
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use prepare::Prepared;
 use requests::OpenRequests;
 use std::sync::Arc;
@@ -26,6 +27,8 @@ use tim_core::submit::Outcome;
 use tim_federation::ClusterId;
 use tim_node_network::MESSAGE_BYTES_MAX;
 use tim_node_runtime::databases::Reservation;
+use tim_node_service::network::EventSink;
+use tim_peer::shipments::Claim;
 use tim_proto::border::v1::ShipResponse;
 use tim_proto::federation::v1::events_server::{Events, EventsServer};
 use tim_proto::federation::v1::{CompareRequest, CompareResponse, ShipRequest};
@@ -44,14 +47,15 @@ const CONCURRENCY: usize = 4;
 type Responses = mpsc::Sender<Result<ShipResponse, Status>>;
 
 pub(super) fn service(federation: &Federation) -> EventsServer<Receiver> {
-    let receiver = Receiver(Arc::new(Shared {
+    let shared = Arc::new(Shared {
         federation: federation.clone(),
         open_requests: OpenRequests::default(),
         former_hosts: FormerHosts::default(),
         budget: Arc::new(Semaphore::new(BUDGET_BYTES)),
         received: counter(&names::FEDERATION_EVENTS_RECEIVED),
-    }));
-    EventsServer::new(receiver).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    });
+    federation.service.addresses.set_event_sink(&shared);
+    EventsServer::new(Receiver(shared)).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 pub(super) struct Receiver(Arc<Shared>);
@@ -95,6 +99,17 @@ impl Events for Receiver {
         let comparisons = request.into_inner().comparisons;
         let results = compare::all(&self.0.federation, peer, comparisons).await?;
         Ok(Response::new(CompareResponse { results }))
+    }
+}
+
+impl EventSink for Shared {
+    fn store_events(&self, peer: ClusterId, claim: Claim) -> BoxFuture<'_, Answer> {
+        Box::pin(async move {
+            let span = Span::root(&names::FEDERATION_RECEIVE, Kind::Server);
+            let submitted = self.submit(prepare::shipment(self, peer, claim).await, &span);
+            let answer = self.answers(peer, vec![submitted]).await.pop();
+            answer.unwrap_or(Answer::Unavailable)
+        })
     }
 }
 

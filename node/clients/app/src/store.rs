@@ -43,6 +43,8 @@ pub(crate) enum Kind {
     SystemMessage = 5,
     Event = 6,
     Notes = 7,
+    /// The writes that an address's other host may lack.
+    Waiting = 8,
     SyncToken = 64,
     Conversation = 65,
     Message = 66,

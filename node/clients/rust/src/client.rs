@@ -9,7 +9,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use rand::Rng as _;
-use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::frame::{client_frame, empty_client_frame};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage, TimNodes, TimPresence, TimReq, WireStruct};
@@ -18,7 +17,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use crate::connection::LoginKeys;
 use crate::driver::{self, DISCONNECTED, Order};
 use crate::login::{Login, PARTNER};
-use crate::partner::{Partner, Write};
 use crate::session::Outgoing;
 use crate::{
     Address, Confirmation, ConnectError, Events, Options, RequestError, SendError, Sent, Server, route,
@@ -28,12 +26,7 @@ use crate::{
 /// `TimReq.rtype` for the history of a direct conversation.
 const HISTORY_OF_ACCOUNT: i32 = 1;
 
-/// A message's outcome, and the message itself if its standby may need it.
-#[derive(Debug)]
-struct Outcome {
-    result: oneshot::Receiver<Result<Sent, SendError>>,
-    journaled: Option<(Arc<Partner>, Box<TimMessage>)>,
-}
+type Outcome = oneshot::Receiver<Result<Sent, SendError>>;
 
 /// A logged-in client. It is cheap to clone, and closes its connection when the last clone is dropped.
 #[derive(Debug, Clone)]
@@ -192,7 +185,10 @@ impl Client {
     /// # Errors
     /// See [`SendError::advice`].
     pub async fn send_message(&self, message: TimMessage) -> Result<Sent, SendError> {
-        self.submit(message).await?.await
+        match self.courier() {
+            Some(courier) => Ok(courier.send(message).await?.0),
+            None => self.submit(message).await?.await,
+        }
     }
 
     /// Like [`Self::send_message`], and also returns the echo. It has the stored content, which a send hook
@@ -201,6 +197,14 @@ impl Client {
     /// # Errors
     /// As [`Self::send_message`].
     pub async fn send_for_echo(&self, message: TimMessage) -> Result<(Sent, TimMessage), SendError> {
+        match self.courier() {
+            Some(courier) => courier.send(message).await,
+            None => self.send_directly(message).await,
+        }
+    }
+
+    /// Bypasses an address's outbox.
+    pub(crate) async fn send_directly(&self, message: TimMessage) -> Result<(Sent, TimMessage), SendError> {
         let (mut outgoing, outcome) = self.outgoing(message)?;
         let (sender, echo) = oneshot::channel();
         outgoing.echo = Some(sender);
@@ -223,6 +227,7 @@ impl Client {
 
     /// Queues a message, and returns a receipt that resolves to its outcome, so that several can be in
     /// flight. Messages are sent in the order of these calls. A message without an ID gets one.
+    /// An address's [outbox](crate::encryption::Encryption::waiting_writes) does not keep it.
     ///
     /// # Errors
     /// The message is too large or the client is closed. Nothing was sent.
@@ -240,14 +245,7 @@ impl Client {
         };
         let span = telemetry::send(&message);
         let frame = self.frame(command, &message)?;
-        let (receipt, result) = oneshot::channel();
-        let partner = self.login.partner();
-        if let (Some(partner), Command::RevokeMessage, Some(mid)) = (partner, command, message.mid) {
-            partner.forget(mid);
-        }
-        let partner = partner.filter(|partner| partner.is_recording() && is_restorable(&message));
-        let journaled = partner.map(|partner| (Arc::clone(partner), Box::new(message)));
-        let outcome = Outcome { result, journaled };
+        let (receipt, outcome) = oneshot::channel();
         let outgoing = Outgoing {
             id,
             tim_type: command.tim_type(),
@@ -325,7 +323,10 @@ impl Client {
     /// # Errors
     /// There is no connection.
     pub async fn send_business(&self, request: TimReq) -> Result<(), SendError> {
-        self.send_frame(self.frame(Command::Business, &request)?).await
+        match self.courier() {
+            Some(courier) => courier.send_business(request).await,
+            None => self.send_frame(self.frame(Command::Business, &request)?).await,
+        }
     }
 
     /// Queries or changes profiles and rooms.
@@ -333,7 +334,10 @@ impl Client {
     /// # Errors
     /// There is no connection.
     pub async fn send_nodes(&self, nodes: &TimNodes) -> Result<(), SendError> {
-        self.send_frame(self.frame(Command::Nodes, nodes)?).await
+        match self.courier() {
+            Some(courier) => courier.send_nodes(nodes).await,
+            None => self.send_frame(self.frame(Command::Nodes, nodes)?).await,
+        }
     }
 
     /// Sends a presence to the accounts that it names, or to all friends if it names none.
@@ -498,22 +502,6 @@ impl Future for Receipt {
     type Output = Result<Sent, SendError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let result =
-            ready!(Pin::new(&mut self.outcome.result).poll(context)).unwrap_or(Err(SendError::Closed));
-        if let (Ok(Sent { mid: Some(mid), .. }), Some((partner, message))) =
-            (&result, self.outcome.journaled.take())
-        {
-            partner.record(Write::Message { message, mid: *mid });
-        }
-        Poll::Ready(result)
+        Poll::Ready(ready!(Pin::new(&mut self.outcome).poll(context)).unwrap_or(Err(SendError::Closed)))
     }
-}
-
-/// A target's `mid` and an upload mean nothing to a host that lacks them.
-fn is_restorable(message: &TimMessage) -> bool {
-    let has_file = message
-        .extend
-        .as_ref()
-        .is_some_and(|extend| extend.contains_key(ATTACHMENT));
-    message.od_type == operation::NORMAL && !has_file
 }

@@ -39,6 +39,7 @@ mod login;
 pub mod messenger;
 pub mod network;
 mod options;
+mod outbox;
 mod partner;
 pub mod private;
 pub mod recovery;

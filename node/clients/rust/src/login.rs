@@ -1,7 +1,6 @@
 //! How a client logs in at each of its server addresses: with its credentials, or as an address on one of two
 //! hosts.
 
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,6 +21,10 @@ use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
 const MOVE_CHECKS_MAX: u32 = 5;
 /// How long a login at the first host may take before one at the partner begins beside it.
 const HEAD_START: Duration = Duration::from_secs(2);
+/// The backoff between logins at the first host while the partner is in use.
+const FAILBACK_MIN: Duration = Duration::from_secs(2);
+const FAILBACK_MAX: Duration = Duration::from_secs(15);
+const FAILBACK_AFTER_REFUSAL: Duration = Duration::from_secs(40);
 /// Stands in for the index of the server address while the connection is to the partner.
 pub(crate) const PARTNER: usize = usize::MAX - 1;
 
@@ -142,7 +145,7 @@ impl Login {
         let Some(partner) = self.partner() else {
             return first.await.map(at(index));
         };
-        let mut opened = match partner.target() {
+        let opened = match partner.target() {
             None => first.await.map(at(index)),
             Some(target) => {
                 let mut second = self.open_at_partner(options, target);
@@ -165,12 +168,27 @@ impl Login {
                 }
             }
         }?;
-        opened.2.rewind_epoch = opened
-            .2
-            .rewind_epoch
-            .wrapping_add(partner.losses.load(Ordering::Relaxed));
-        partner.is_in_use.send_replace(opened.0 == PARTNER);
+        partner.logged_in(opened.0 == PARTNER);
         Ok(opened)
+    }
+
+    /// Logs in at the first host once that works again. The caller is connected to the partner meanwhile.
+    #[tim_macros::boxed]
+    pub(crate) async fn await_home(&self, options: &Options) -> (usize, Socket, LoggedIn) {
+        let mut attempts = 0_u32;
+        loop {
+            let pause = crate::backoff::delay(FAILBACK_MIN, FAILBACK_MAX, attempts, rand::random());
+            tokio::time::sleep(pause).await;
+            for index in 0..options.server.addresses.len() {
+                match self.open_at(options, index).await {
+                    Ok((socket, logged_in)) => return (index, socket, logged_in),
+                    Err(error) if error.may_heal() => {}
+                    // A wrong password must not lock the account.
+                    Err(_) => tokio::time::sleep(FAILBACK_AFTER_REFUSAL).await,
+                }
+            }
+            attempts = attempts.saturating_add(1);
+        }
     }
 
     #[tim_macros::boxed]

@@ -42,6 +42,7 @@ use crate::encryption::ClientHost;
 use crate::partner::Partner;
 use crate::{Client, Credentials, Server};
 
+pub use crate::outbox::Waiting;
 pub use tim_e2ee::network::{
     Cluster, HostChoice, Hosting, Join, JoinMode, Network, Replace, StandbyChoice, StandbyLogin,
     StandbyState, display_address, is_address, is_meant_as_address, parse_address, read_address, to_account,
@@ -57,8 +58,9 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 /// limit.
 ///
 /// If a partner of that host is the address's [standby](Network::standby), an
-/// [`Encryption`](crate::encryption::Encryption) fails over to it by itself, and sends it the recent messages
-/// that it lacks. It stays there until that connection breaks.
+/// [`Encryption`](crate::encryption::Encryption) fails over to it by itself, and hands over the
+/// [writes](crate::encryption::Encryption::waiting_writes) that it lacks. It returns within a minute once the
+/// first host accepts a login.
 #[derive(Clone)]
 pub struct AddressLogin {
     pub(crate) address: String,

@@ -1,19 +1,13 @@
-//! An address's standby at a partner cluster: where to log in, and what to repeat there.
+//! An address's standby at a partner cluster.
 
-use std::collections::VecDeque;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tim_e2ee::network::StandbyLogin;
-use tim_wire::TimMessage;
-use tim_wire::complete::TimRequest;
 use tokio::sync::watch;
 
+use crate::outbox::Outbox;
 use crate::{Address, Server};
-
-/// The journal keeps the latest writes within these limits.
-const JOURNAL_MAX: usize = 200;
-const JOURNAL_BYTES_MAX: usize = 1 << 20;
 
 /// Shared by the clients of one [`AddressLogin`](crate::network::AddressLogin).
 #[derive(Default)]
@@ -21,13 +15,11 @@ pub(crate) struct Partner {
     /// Notified when the home reports that the standby has changed.
     pub(crate) changes: Arc<tokio::sync::Notify>,
     target: Mutex<Option<Target>>,
-    journal: Mutex<VecDeque<Write>>,
     /// Whether the latest login was at the standby. Each login marks it as changed.
     pub(crate) is_in_use: watch::Sender<bool>,
-    /// How often the standby has lacked confirmed messages. It is added to the server's rewind epoch.
-    pub(crate) losses: AtomicI64,
-    /// Held while the journal is repeated.
-    pub(crate) restoring: tokio::sync::Mutex<()>,
+    /// The number of logins so far.
+    pub(crate) logins: AtomicU64,
+    pub(crate) outbox: Outbox,
 }
 
 #[derive(Clone)]
@@ -35,22 +27,6 @@ pub(crate) struct Target {
     /// It has one address.
     pub(crate) server: Arc<Server>,
     pub(crate) credential: String,
-}
-
-/// A write that the first host has confirmed, but may not have passed on.
-#[derive(Debug, Clone)]
-pub(crate) enum Write {
-    Grants(Box<TimRequest>),
-    Message { message: Box<TimMessage>, mid: i64 },
-}
-
-impl Write {
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Grants(request) => request.boxes.iter().flatten().map(|one| one.data.len()).sum(),
-            Self::Message { message, .. } => message.data_binary.as_ref().map_or(0, bytes::Bytes::len),
-        }
-    }
 }
 
 impl Partner {
@@ -86,34 +62,9 @@ impl Partner {
         });
     }
 
-    /// Whether writes go to the first host, and a standby could lack them.
-    pub(crate) fn is_recording(&self) -> bool {
-        !*self.is_in_use.borrow() && self.has_target()
-    }
-
-    pub(crate) fn record(&self, write: Write) {
-        if !self.is_recording() {
-            return;
-        }
-        let mut journal = lock(&self.journal);
-        journal.push_back(write);
-        let mut bytes: usize = journal.iter().map(Write::bytes).sum();
-        while journal.len() > JOURNAL_MAX || bytes > JOURNAL_BYTES_MAX {
-            bytes -= journal.pop_front().map_or(bytes, |oldest| oldest.bytes());
-        }
-    }
-
-    /// Keeps a message that its sender has revoked from being restored.
-    pub(crate) fn forget(&self, revoked: i64) {
-        lock(&self.journal).retain(|write| !matches!(write, Write::Message { mid, .. } if *mid == revoked));
-    }
-
-    pub(crate) fn writes(&self) -> Vec<Write> {
-        lock(&self.journal).iter().cloned().collect()
-    }
-
-    pub(crate) fn clear(&self) {
-        lock(&self.journal).clear();
+    pub(crate) fn logged_in(&self, is_at_standby: bool) {
+        self.logins.fetch_add(1, Ordering::SeqCst);
+        self.is_in_use.send_replace(is_at_standby);
     }
 }
 
@@ -123,7 +74,7 @@ impl std::fmt::Debug for Partner {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -143,26 +94,5 @@ mod tests {
         assert!(partner("ws://a:1", "ws://b:1").has_target());
         assert!(!partner("wss://a:1", "ws://b:1").has_target());
         assert!(!partner("ws://a:1", "https://b:1").has_target());
-    }
-
-    #[test]
-    fn journal_keeps_the_latest_writes_that_are_not_revoked() {
-        let partner = partner("ws://a:1", "ws://b:1");
-        let record = |mid, bytes| {
-            let message = Box::new(TimMessage {
-                data_binary: Some(vec![0; bytes].into()),
-                ..TimMessage::default()
-            });
-            partner.record(Write::Message { message, mid });
-        };
-        (0..300).for_each(|mid| record(mid, 1));
-        partner.forget(150);
-        assert!(matches!(
-            partner.writes()[..],
-            [Write::Message { mid: 100, .. }, ..]
-        ));
-        assert_eq!(partner.writes().len(), JOURNAL_MAX - 1);
-        record(300, JOURNAL_BYTES_MAX - 1);
-        assert_eq!(partner.writes().len(), 2);
     }
 }

@@ -25,6 +25,8 @@ const PLACEHOLDER = "[Encrypted message]";
 export const KEY_EPOCH = "e2";
 /** The key of `extend` that has the server wake devices promptly for a call. */
 export const RING = "timcluster.ring";
+const TWIN_MIDS = "tim.twin_mids";
+const REMEMBERED_MAX = 4096;
 const ENCRYPTION_REQUIRED = "TIM-P117";
 const STALE_KEY_EPOCH = "TIM-P118";
 /** How often a message is encrypted while the key epoch keeps changing. */
@@ -60,6 +62,8 @@ interface Incoming {
   mid: number;
   kind: Kind;
   body: Body;
+  /** In history: the other `mid`s that the server names for the message. */
+  twins?: string;
 }
 
 interface MessageHost extends Host {
@@ -83,6 +87,8 @@ export class EncryptedMessages {
   /** The last send of each conversation that has one pending. */
   #lanes = new Map<string, Promise<unknown>>();
   #pending = 0;
+  /** The `mid`s under which an address has read its latest messages, by the end of their ciphertext. */
+  #readMids = new Map<string, number>();
 
   constructor(keys: DeviceKeys, host: MessageHost) {
     this.#keys = keys;
@@ -167,10 +173,10 @@ export class EncryptedMessages {
   ): Promise<Item[]> {
     const incoming = page.flatMap((message): Incoming[] => {
       const { from, mid, odType, reactions = [] } = message;
-      const kind = kindOf(odType);
+      const [kind, twins] = [kindOf(odType), message.extend?.[TWIN_MIDS] ?? ""];
       return [
-        ...(kind ? [{ sender: from, mid, kind, body: message }] : []),
-        ...reactions.map((body) => ({ sender: body.account, mid, kind: "reaction" as const, body })),
+        ...(kind ? [{ sender: from, mid, kind, body: message, twins }] : []),
+        ...reactions.map((body) => ({ sender: body.account, mid, kind: "reaction" as const, body, twins })),
       ];
     });
     const results = await this.#decrypt(conversation, incoming, false);
@@ -190,15 +196,34 @@ export class EncryptedMessages {
   }
 
   async #decrypt(conversation: Conversation, items: Incoming[], live: boolean): Promise<Body[]> {
-    const incoming = items.map(({ body: { text, data, extend }, ...rest }) => {
+    const incoming = items.map(({ body: { text, data, extend }, twins: _, ...rest }) => {
       const epoch = extend?.[KEY_EPOCH];
       // Reactions in history have no epoch.
       const isCiphertext = text === PLACEHOLDER && data && (epoch !== undefined || rest.kind === "reaction");
       return isCiphertext ? { ...rest, epoch, data: toBase64(data) } : { ...rest, data: undefined };
     });
+    const decrypt = (batch: object[]) =>
+      this.#keys.run<Explained[]>("decrypt", { chat: toTarget(conversation), incoming: batch, live });
     const results: Explained[] = (await this.#keys.exist())
-      ? await this.#keys.run("decrypt", { chat: toTarget(conversation), incoming, live })
+      ? await decrypt(incoming)
       : incoming.map(({ data }) => (data === undefined ? { decrypted: { result: "plain" } } : NOT_READY));
+    for (const [index, item] of incoming.entries()) {
+      const [decrypted, key] = [results[index]?.decrypted, item.data?.slice(-64) ?? ""];
+      const read = this.#readMids.get(key);
+      if (decrypted?.result === "content" && !read && isNetworkId(this.#host.account())) {
+        this.#readMids.set(key, item.mid);
+        if (this.#readMids.size > REMEMBERED_MAX) this.#readMids.delete(this.#readMids.keys().next().value as string);
+      }
+      if (live || decrypted?.result !== "unreadable") continue;
+      // A message that was sent to two hosts has a `mid` from each, and history lists the lower. The other is not
+      // in the page, so the server can move content only into the past.
+      const twins = decrypted.reason === "replayed" ? [read] : (items[index]?.twins?.split(",", 8) ?? []);
+      for (const mid of twins.map(Number)) {
+        if (!(Number.isSafeInteger(mid) && mid > item.mid) || items.some((other) => other.mid === mid)) continue;
+        const [retried] = await decrypt([{ ...item, mid }]);
+        if (retried?.decrypted.result === "content") results[index] = retried;
+      }
+    }
     if (results.some(({ decrypted }) => decrypted.result === "content")) this.markEncrypted(conversation);
     return items.map(({ body }, index) => toBody(body, results[index] ?? NOT_READY));
   }

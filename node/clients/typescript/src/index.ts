@@ -59,6 +59,7 @@ export {
   type Network,
   type NetworkCluster,
   type NetworkStatus,
+  type WaitingWrites,
 } from "./network.ts";
 export type { Fetch, HttpResponse } from "./platform.ts";
 export type { PrivateContacts } from "./private_contacts.ts";

@@ -112,7 +112,7 @@ export class Messaging extends Session {
     );
     this.on("state", ({ state }) => state === "online" && this.#synchronizer.setAccount(this.account));
     if (sync) this.#syncOnEvents(this.#synchronizer);
-    if (encryption) this.e2ee = this.#setUpEncryption(encryption, options.device?.id, Boolean(sync));
+    if (encryption) this.e2ee = this.#setUpEncryption(encryption, { ...options, extensions }, Boolean(sync));
   }
 
   /** The account's identity, its devices, and trust in contacts. */
@@ -408,7 +408,8 @@ export class Messaging extends Session {
     return { attachment, path, resumable, content };
   }
 
-  #setUpEncryption(store: DeviceStore, deviceId: string | undefined, isSyncing: boolean) {
+  #setUpEncryption(store: DeviceStore, options: SessionOptions, isSyncing: boolean) {
+    const deviceId = options.device?.id;
     if (!deviceId) throw new TypeError("the option encryption needs device.id, a stable ID of this device");
     const host = {
       account: () => this.account,
@@ -421,6 +422,13 @@ export class Messaging extends Session {
     const keys = new DeviceKeys(host, store, deviceId);
     const messages = new EncryptedMessages(keys, host);
     const api = new Encryption(keys, host, (conversation) => messages.markEncrypted(conversation));
+    const network = new Network(keys, host, store);
+    this.on("state", () => {
+      if (!isNetworkId(this.account)) return;
+      this.followStandby(async (session) =>
+        (await import("./standby.ts")).follow({ ...session, ...host, client: this, options, keys, network, store }),
+      );
+    });
     this.on("state", async ({ state }) => {
       try {
         if (state === "online") await keys.refresh();
@@ -428,14 +436,8 @@ export class Messaging extends Session {
         if (error instanceof TimError && this.state !== "closed") this.notify(["error", error]);
       }
     });
-    const off = this.on("state", async () => {
-      if (!isNetworkId(this.account)) return;
-      const { follow } = await import("./standby.ts");
-      off();
-      this.followStandby((session) => follow({ ...session, ...host, client: this, keys, messages, store }));
-    });
     this.repairAfterRewinds(() => keys.rewound());
-    return { keys, messages, api, network: new Network(keys, host, store) };
+    return { keys, messages, api, network };
   }
 
   #annotate(to: Conversation, odType: number, content: Content, mid: number): Promise<Message> {

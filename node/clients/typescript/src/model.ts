@@ -3,6 +3,7 @@
 import { toAccount } from "./address.ts";
 import type { TimError } from "./errors.ts";
 import type { ConversationSummary } from "./extension.ts";
+import type { WaitingWrites } from "./network.ts";
 import type { PrivateContact, PrivateMessage } from "./private_model.ts";
 import { fromBase64, type Int64, type Payload, toBase64, toMillis } from "./wire.ts";
 
@@ -210,6 +211,8 @@ export interface Events {
   rewind: { epoch: number };
   /** The new value of `client.conversations`. */
   conversations: readonly ConversationSummary[];
+  /** The new value of `client.network.waiting`. */
+  waiting: readonly WaitingWrites[];
   /** The new value of the private contacts' `list`. */
   privateContacts: readonly PrivateContact[];
   /** A private contact's message is new or has changed. This client's own are included. */

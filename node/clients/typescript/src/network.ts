@@ -3,6 +3,7 @@
 import type { DeviceKeys, Host } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
 import { TimError } from "./errors.ts";
+import type { Conversation } from "./model.ts";
 import { loadModule, toTimError, withoutHosts } from "./wasm.ts";
 
 export interface NetworkCluster {
@@ -43,6 +44,14 @@ export interface NetworkStatus {
   unreachable?: string[];
 }
 
+/** Writes that one of an address's hosts has confirmed, and that the other may lack. */
+export interface WaitingWrites {
+  /** Absent for changes of the profile and the devices. */
+  conversation?: Conversation;
+  /** The own messages from this `mid` on are among them. */
+  firstMid?: number;
+}
+
 /** The choice of an address's other host. */
 export interface HostChoice {
   /** The ID of the partner that becomes the standby, in place of the first one. An empty string declines a standby. */
@@ -58,6 +67,8 @@ export type JoinMode = "new" | "add" | "only";
 export const isNetworkId = (id: string) => /^tim1[a-z2-7]{52}([a-z2-7]{8})?$/.test(id);
 
 export class Network {
+  /** This device keeps these writes, and hands them over if it changes hosts. Each change is a `waiting` event. */
+  waiting: readonly WaitingWrites[] = [];
   #host: Host;
   #keys: DeviceKeys;
   #store: DeviceStore;

@@ -9,7 +9,7 @@ import { Inbox, identity } from "./inbox.ts";
 import { type Event, type Events, namesMid, toEvent, toPresence, toStream } from "./model.ts";
 import { Outbox, type Request } from "./outbox.ts";
 import { clock } from "./platform.ts";
-import type { StandbySession } from "./standby.ts";
+import type { Call, StandbySession } from "./standby.ts";
 import { Command, confirmation, encode, type Frame, type Payload } from "./wire.ts";
 
 const SYNC_RETRY_MS = 2000;
@@ -35,8 +35,8 @@ interface Repair {
 export abstract class Session {
   #handlers = new Map<keyof Events, Set<Handler<never>>>();
   #connection: Connection;
-  /** Sees each call that has succeeded. */
-  #onResult?: (request: Request, result: Payload[]) => void;
+  /** Runs the calls of an address, once its module has loaded. */
+  #standby?: Promise<Call | undefined>;
   #outbox: Outbox;
   #inbox = new Inbox(
     (event) => this.#dispatch(event),
@@ -53,8 +53,6 @@ export abstract class Session {
   /** The same as the application knows them. They lag while a `rewind` event waits behind earlier deliveries. */
   #announced: { epoch?: number; rewinds: number };
   #repairs: Repair[] = [];
-  /** How often a standby has lacked confirmed messages. It is added to the server's rewind epoch. */
-  #losses = 0;
   /** The messages that this connection is streaming, by ID, and what to call when a reader stops one. */
   protected readonly writers = new Map<string, (account: string) => void>();
 
@@ -177,13 +175,14 @@ export abstract class Session {
     this.#repairs.push({ run: repair });
   }
 
-  /** Passes what a failover needs to `follow`, which returns the observer of the calls. */
-  protected followStandby(follow: (session: StandbySession) => (request: Request, result: Payload[]) => void): void {
-    this.#onResult ??= follow({
+  /** Passes what a failover needs to `follow`, whose result runs the calls. After a failure, it may be called again. */
+  protected followStandby(follow: (session: StandbySession) => Promise<Call>): void {
+    this.#standby ??= follow({
       connection: this.#connection,
-      call: (request) => this.call(request),
-      lost: () => this.#learnEpoch(this.#connection.rewindEpoch + ++this.#losses),
-    });
+      call: (request) => this.#call(request),
+      epoch: () => this.#latest.epoch ?? 0,
+      notify: (event) => this.notify(event),
+    }).catch(() => (this.#standby = undefined));
   }
 
   protected updatePassword(password: string): void {
@@ -195,13 +194,16 @@ export abstract class Session {
   }
 
   protected call(request: Request): Promise<Payload[]> {
+    return this.#standby?.then((call) => call?.(request) ?? this.#call(request)) ?? this.#call(request);
+  }
+
+  #call(request: Request): Promise<Payload[]> {
     if (this.state === "closed") return Promise.reject(closed());
     const hasMid = request.hasMid || namesMid(request.payload);
     if (hasMid && this.#announced !== this.#latest) return Promise.reject(outdatedMid());
     return new Promise((resolve, reject) => {
       this.#outbox.add({ ...request, hasMid }, clock(), (result) => {
         if (result instanceof TimError) return reject(result);
-        this.#onResult?.(request, result);
         resolve(result);
       });
       this.#pump();
@@ -226,7 +228,7 @@ export abstract class Session {
   #stateChanged(change: Events["state"]): void {
     clearTimeout(this.#syncTimer);
     if (change.state === "online") {
-      this.#learnEpoch(this.#connection.rewindEpoch + this.#losses);
+      this.#learnEpoch(this.#connection.rewindEpoch);
       this.post(Command.Offline);
     } else {
       this.#growing.discardAll();

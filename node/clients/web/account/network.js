@@ -22,6 +22,8 @@ const POLL_MS = 250;
 const WAIT_MS = 120_000;
 /** A page that starts without its server waits this long before it tries the address's standby. */
 const STANDBY_AFTER_MS = 2000;
+/** A write normally reaches the other host sooner, and is then never marked. */
+const MARK_AFTER_MS = 4000;
 const LOGOUT_WAIT_MS = 2000;
 const PARTNER = t`A partner of this server keeps a copy of your encrypted chats, and takes over if this server fails. It sees whom you talk to.`;
 const AT_STANDBY = t`Your network chats continue at your standby server.`;
@@ -40,6 +42,22 @@ function progressText({ conversations = 0, copied = 0, files = 0, filesCopied = 
   const counts = t`Copied ${copied} of ${conversations} chats and ${filesCopied} of ${files} files.`;
   if (filesObstacle) return `${counts} ${t`Copying the files has stalled.`} ${filesObstacle}`;
   return conversations + files > 0 ? counts : "";
+}
+
+/** Keeps `chat.waiting` current. @param {Chat} chat */
+function markWaiting(chat) {
+  const { client } = chat;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let timer;
+  const show = () => {
+    chat.waiting = client.network.waiting;
+    chat.changed();
+  };
+  client.on("waiting", (all) => {
+    if (all.length === 0) timer = void clearTimeout(timer);
+    if (chat.waiting.length > 0) show();
+    else if (all.length > 0) timer ??= setTimeout(show, MARK_AFTER_MS);
+  });
 }
 
 export class AddressSession {
@@ -209,6 +227,7 @@ export class AddressSession {
       opened = chat;
       alertWhileAway(chat, local.client);
       this.#explainState(chat);
+      markWaiting(chat);
     };
     const chat = await connect(addressSession(local.me), credentials, { tabs: false, prepare });
     chat.on.change = () => local.changed();

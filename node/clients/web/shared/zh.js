@@ -666,6 +666,7 @@ export default {
     "{0} 无权使用此聊天。请联系管理员，或使用其他账号登录。",
   "not a friend": "非好友",
   offline: "离线",
+  "on one server only": "仅在一台服务器上",
   "old key": "旧密钥",
   online: "在线",
   "online at {0}": "已连接到 {0}",

@@ -1,7 +1,7 @@
 // One message: its bubble, reactions, receipt and menu.
 
 import { chooseEmoji } from "./composer.js";
-import { isPrivate, SYSTEM } from "../conversations/summaries.js";
+import { isPrivate, keyOf, SYSTEM } from "../conversations/summaries.js";
 import { confirmed, showMenu } from "../shared/dialogs.js";
 import { botMark, button, buttonList, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
 import { attempt, watchRewinds, whyFailed, whyUnreadable } from "../shared/errors.js";
@@ -208,7 +208,9 @@ function drawMeta(
       [symbol, receipt] = ["read", conversation.account === undefined ? t`Read by ${names(chat, readers)}` : t`Read`];
   }
   const isPinned = state === "sent" && pins.some((pin) => pin.mid === mid);
+  const waiting = chat.waiting.find((one) => one.conversation && keyOf(one.conversation) === keyOf(conversation));
   const labels = [
+    from === chat.me && state === "sent" && mid >= (waiting?.firstMid ?? Infinity) && t`on one server only`,
     state === "growing" && t`writing…`,
     state === "sent" && incomplete && t`incomplete`,
     editedAt && !callRecords.text?.({ extend }) && t`edited`,

@@ -134,6 +134,19 @@ impl Databases {
         .await
     }
 
+    /// Returns the recipients that a subject in a conversation is owed to, each with its first owed entry.
+    #[crate::boxed]
+    pub async fn owed_recipients(
+        &self,
+        conversation: &ConversationId,
+        subject: &Subject,
+    ) -> Result<Vec<(OwedPeer, Seq)>, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            owed::recipients(&database, subject, epoch).await
+        })
+        .await
+    }
+
     async fn owe_to_router(
         &self,
         subjects: Vec<(ConversationId, Subject)>,

@@ -2,12 +2,14 @@
 
 use crate::content::edit::merge_edit;
 use crate::tim::stored_message;
+use std::collections::BTreeSet;
 use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::AccountId;
 use tim_node_runtime::session::Envelope;
 use tim_store::Annotated;
+use tim_wire::extension::message::{KEY_EPOCH, TWIN_MIDS};
 use tim_wire::extension::{TimHistoryItem, TimReaction};
-use tim_wire::{Encoding, WireStruct as _};
+use tim_wire::{Encoding, TimMessage, WireStruct as _};
 
 /// An upper bound for the bytes of a response around its messages.
 pub(crate) const RESPONSE_OVERHEAD_BYTES: usize = 64;
@@ -28,7 +30,8 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
     };
     let edit = annotated.edit.as_ref();
     let edit = edit.and_then(|edit| stored_message(edit, viewer, false));
-    let reactions = reactions(&annotated.annotations);
+    let (reactions, mut targets): (Vec<_>, Vec<_>) = reactions(&annotated.annotations).into_iter().unzip();
+    targets.push(edit.as_ref().and_then(|edit| edit.mid));
     Some(TimHistoryItem {
         edited_at: edit.as_ref().and_then(|edit| edit.timestamp).or_else(|| {
             entry
@@ -37,8 +40,8 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
                 .and_then(Envelope::edit_time)
         }),
         message: match edit {
-            Some(edit) => merge_edit(original, edit),
-            None => original,
+            Some(edit) => with_twin_mids(merge_edit(original, edit), targets),
+            None => with_twin_mids(original, targets),
         },
         reactions: (!reactions.is_empty()).then_some(reactions),
         peer: None,
@@ -46,20 +49,35 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
     })
 }
 
-/// Oldest first. Removed reactions are included, so that a client can discard an older one that is delivered
-/// later.
-fn reactions(annotations: &Annotations) -> Vec<TimReaction> {
+/// The ciphertext of an edit or reaction names its target's `mid`. That can be the `mid` of a twin, whereas
+/// history lists the lowest.
+fn with_twin_mids(mut message: TimMessage, targets: Vec<Option<i64>>) -> TimMessage {
+    let twins = BTreeSet::from_iter(targets.into_iter().filter(|mid| *mid > message.mid).flatten());
+    if let Some(extend) = &mut message.extend
+        && extend.contains_key(KEY_EPOCH)
+        && !twins.is_empty()
+    {
+        let twins = Vec::from_iter(twins.iter().map(i64::to_string));
+        extend.insert(TWIN_MIDS.to_owned(), twins.join(","));
+    }
+    message
+}
+
+/// Oldest first, each with the `mid` that it names. Removed reactions are included, so that a client can
+/// discard an older one that is delivered later.
+fn reactions(annotations: &Annotations) -> Vec<(TimReaction, Option<i64>)> {
     let decoded = annotations.reactions.iter().filter_map(|(account, reaction)| {
         let message = Envelope::open(&reaction.body).ok()?.message().ok()?;
-        Some(TimReaction {
+        let reaction = TimReaction {
             account: account.as_str().to_owned(),
             text: message.data_string.unwrap_or_default(),
             timestamp: reaction.timestamp_ns,
             data: message.data_binary,
-        })
+        };
+        Some((reaction, message.mid))
     });
     let mut reactions: Vec<_> = decoded.collect();
-    reactions.sort_by_key(|reaction| reaction.timestamp);
+    reactions.sort_by_key(|(reaction, _)| reaction.timestamp);
     reactions
 }
 

@@ -4,7 +4,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::command::Command;
 use crate::error::Error;
 use crate::fields::{invalid, required};
-use crate::network::Settings;
+use crate::network::{OutboxRequest, Settings};
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -35,6 +35,7 @@ pub(super) enum Request {
     Token,
     StandbyCredential,
     ContinueRoom(RoomId),
+    Outbox(OutboxRequest),
 }
 
 impl Handler for Request {
@@ -67,6 +68,9 @@ impl Handler for Request {
             .guarded(require_network, |_| Ok(Self::StandbyCredential)),
         declare(op::CONTINUE_ROOM, Exclusive, NoBots, NoFetch, NoSuchRoom)
             .guarded(require_network, |fields| fields.room().map(Self::ContinueRoom)),
+        declare(op::OUTBOX, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_network, |fields| {
+            OutboxRequest::decode(fields).map(Self::Outbox)
+        }),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
@@ -104,6 +108,9 @@ impl Handler for Request {
                 response.token = token;
                 response.settings = settings;
                 response.network = Some(status);
+            }
+            Self::Outbox(request) => {
+                response.outbox = Some(service.addresses.outbox(account, request).await?)
             }
             Self::ContinueRoom(earlier) => {
                 let room = continue_room(service, principal, earlier).await?;

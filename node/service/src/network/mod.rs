@@ -8,6 +8,7 @@ mod contacts;
 mod foreign;
 pub mod hosting;
 mod join;
+mod outbox;
 mod rekey;
 mod rooms;
 mod rules;
@@ -19,13 +20,15 @@ mod status;
 
 pub use foreign::{FETCH_ADDRESSES_MAX, Part};
 pub use hosting::{CredentialKey, Terms};
+pub use outbox::EventSink;
+pub(crate) use outbox::OutboxRequest;
 pub(crate) use settings::Settings;
 
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::error::{Error, NetworkError};
 use signal_queue::Signals;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_federation::Address;
@@ -44,6 +47,7 @@ pub struct Addresses {
     /// Present with the section `[federation]`.
     network: Option<Arc<Network>>,
     signals: Signals,
+    event_sink: OnceLock<Weak<dyn EventSink>>,
 }
 
 impl Addresses {
@@ -59,6 +63,7 @@ impl Addresses {
             access: Arc::clone(access),
             network,
             signals: Signals::default(),
+            event_sink: OnceLock::new(),
         }
     }
 

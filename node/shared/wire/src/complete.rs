@@ -9,7 +9,7 @@ use crate::{Encoding, WireStruct as _};
 
 pub use crate::extension::directory::{TimDirectory, TimOpenRoom, TimPerson};
 pub use crate::extension::fetch::TimFetch;
-pub use crate::extension::network::TimNetwork;
+pub use crate::extension::network::{TimNetwork, TimOutbox, TimOutboxEvent};
 pub use crate::extension::request::{TimRequest, report};
 pub use crate::extension::response::{
     TimConversation, TimEvent, TimIce, TimIceServer, TimInvitation, TimLinkPreview, TimResponse,

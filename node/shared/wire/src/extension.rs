@@ -140,6 +140,9 @@ pub mod message {
     /// Key of `extend`, set by the server: with the value `1`, the sender is a bot. A bot's profile has the
     /// same entry.
     pub const BOT: &str = "tim.bot";
+    /// Key of `extend`, set by the server in history: the other `mid`s under which this encrypted message was
+    /// edited or reacted to, separated by commas. A message that was sent to two hosts has two.
+    pub const TWIN_MIDS: &str = "tim.twin_mids";
     /// Key of `extend`: the ID of an uploaded attachment.
     pub const ATTACHMENT: &str = "tim.attachment";
     /// Key of `extend`, set by the server: the attachment's file name.

@@ -24,7 +24,7 @@ pub(crate) use list::first_seq;
 pub use list::{Backlog, MAX_OWED_LISTED, OwedOrder, OwedQuery, backlog, list};
 pub(crate) use mark::{OwedWrites, mark_changed, write_rows};
 pub use mark::{Resend, mark};
-pub use route::{Routed, clusters, peers, replicated_conversations, route, total_backlog};
+pub use route::{Routed, clusters, peers, recipients, replicated_conversations, route, total_backlog};
 
 /// `kind` of a row that was cleared while its range was being copied.
 const CLEARED: i16 = 0;

@@ -10,7 +10,7 @@ use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::raw::DOMAIN;
 use crate::support::{TestCluster, WAIT_TIMEOUT, Wait, eventually};
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey};
-use tim_client::messenger::{Chat, MessengerOptions, Update};
+use tim_client::messenger::{Chat, MessengerOptions};
 use tim_client::network::{AddressLogin, HostChoice, Hosting, Join, StandbyState};
 use tim_client::{Client, Credentials, Options};
 use tim_wire::structs::{business, operation};
@@ -201,10 +201,6 @@ async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
         .unwrap();
     net.kill(ALPHA);
     assert_eq!(bob.next_text().await, "2 only on alpha");
-    alice
-        .device
-        .update(|update| matches!(update, Update::Rewind))
-        .await;
     assert!(alice.device.client().is_on_standby());
     alice.device.send(&bob.chat, "3 through beta").await;
     assert_eq!(bob.next_text().await, "3 through beta");
@@ -216,11 +212,11 @@ async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
 
     net.reconnect(ALPHA);
     net.run(ALPHA).await;
-    net.kill(BETA);
     eventually("Alice is back on alpha", async || {
         alice.device.client().is_connected() && !alice.device.client().is_on_standby()
     })
     .await;
+    net.kill(BETA);
     alice.device.send(&bob.chat, "5 alpha is back").await;
     assert_eq!(bob.next_text().await, "5 alpha is back");
     net.run(BETA).await;
@@ -232,10 +228,6 @@ async fn device_fails_over_and_restores_what_its_host_has_not_passed_on() {
         "5 alpha is back",
     ];
     net.nothing_owed().await;
-    // The restored message has its first `mid` again, which a device that has read the other takes for a
-    // replay until it restarts.
-    let alice = Box::pin(alice.restart(async {})).await;
-    let bob = Box::pin(bob.restart(async {})).await;
     let mut wait = Wait::start();
     loop {
         let histories = [alice.history(&bob.chat).await, bob.history(&alice.chat).await];

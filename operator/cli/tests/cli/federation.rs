@@ -114,25 +114,18 @@ fn address_keeps_contacts_and_history_through_failover_and_moves() {
 
     let joined = run(&place, &format!("network join --cluster gamma {KEY}"), 0);
     assert_eq!(joined, "Hosts: alpha, gamma. Copied 2 of 2 conversations.\n");
-    let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
-    await_note(&alice, "Found at 1 host.");
     run(&place, "down alpha", 0);
     bob.type_line("alpha is down");
-    alice.await_output("Bob: alpha is down");
-    await_note(&alice, "reconnected to gamma");
-    assert!(alice.finish().success(), "{}", alice.errors());
     let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
+    alice.await_output("Bob: alpha is down");
+    await_note(&alice, "alpha is unreachable; using gamma");
     alice.type_line("from the standby");
     bob.await_output("Alice: from the standby");
     assert!(alice.finish().success(), "{}", alice.errors());
 
     run(&place, "up --detach", 0);
-    let mut alice = chat(&place, "--cluster alpha --as alice --network Bob");
-    await_note(&alice, "Found at 1 host.");
     let left = run(&place, &format!("network leave --cluster alpha {KEY}"), 0);
     assert_eq!(left, "Hosts: gamma. Your address and contacts are unchanged.\n");
-    await_note(&alice, "reconnected to gamma");
-    assert!(alice.finish().success(), "{}", alice.errors());
     run(
         &place,
         "export --cluster gamma --as alice --network alice.jsonl",
@@ -210,6 +203,11 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
     await_note(&alice, "using your standby");
     alice.type_line("after a new start");
     bob.await_output(": after a new start");
+    run(&place, "up --detach", 0);
+    await_note(&alice, "reconnected to alpha");
+    alice.type_line("back at home");
+    bob.await_output(": back at home");
+    run(&place, "down alpha", 0);
     assert!(alice.finish().success(), "{}", alice.errors());
 
     let join = format!("network join --cluster gamma {KEY} --device-file new.json");

@@ -24,13 +24,13 @@ pub(crate) fn device_state(state: &State) -> Result<DeviceState> {
         return DeviceState::parse(saved.as_bytes()).map_err(Error::damaged);
     }
     let device = DeviceState::new(&format!("{:032x}", rand::random::<u128>()));
-    save_device(state, &device.to_bytes())?;
+    save(state, Kind::Device, &device.to_bytes())?;
     Ok(device)
 }
 
-fn save_device(state: &State, json: &[u8]) -> Result<()> {
+fn save(state: &State, kind: Kind, json: &[u8]) -> Result<()> {
     let json = str::from_utf8(json).map_err(Error::invalid)?;
-    state.store.put(Kind::Device, Scope::default(), 0, &json)
+    state.store.put(kind, Scope::default(), 0, &json)
 }
 
 impl Core {
@@ -141,21 +141,26 @@ impl Core {
         let load = |state: &mut State| {
             state.lock()?;
             state.logins += 1;
-            Ok((device_state(state)?, state.logins))
+            let waiting: Option<String> = state.store.get(Kind::Waiting, Scope::default())?;
+            Ok((device_state(state)?, waiting.unwrap_or_default(), state.logins))
         };
-        let (device, login) = self.shared.with(load).await?;
-        let state = Arc::downgrade(&self.shared.state);
-        Ok(DeviceStore::with_storage(device, move |json| {
-            let state = state.upgrade().ok_or_else(|| io::Error::other(Error::Closed))?;
-            let state = state.blocking_lock();
-            let current = state
-                .as_ref()
-                .filter(|state| state.logins == login && state.store.is_locked())
-                .ok_or(Error::Closed);
-            current
-                .and_then(|state| save_device(state, json))
-                .map_err(io::Error::other)
-        }))
+        let (device, waiting, login) = self.shared.with(load).await?;
+        let saver = |kind| {
+            let state = Arc::downgrade(&self.shared.state);
+            move |json: &[u8]| {
+                let state = state.upgrade().ok_or_else(|| io::Error::other(Error::Closed))?;
+                let state = state.blocking_lock();
+                let current = state
+                    .as_ref()
+                    .filter(|state| state.logins == login && state.store.is_locked())
+                    .ok_or(Error::Closed);
+                current
+                    .and_then(|state| save(state, kind, json))
+                    .map_err(io::Error::other)
+            }
+        };
+        Ok(DeviceStore::with_storage(device, saver(Kind::Device))
+            .with_outbox(waiting.into(), saver(Kind::Waiting)))
     }
 }
 

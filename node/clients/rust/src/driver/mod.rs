@@ -58,8 +58,6 @@ pub(crate) enum Order {
     Confirm(Confirmation),
     /// See [`Session::report_duplicates`].
     ReportDuplicates,
-    /// Announce this rewind epoch, as if the server had.
-    Rewound(i64),
     /// Close the client.
     Close(oneshot::Sender<()>),
 }
@@ -168,6 +166,16 @@ impl Driver {
                 self.session.output.forced_logout = false;
                 ("the cluster no longer hosts the address".to_owned(), true)
             }
+            Ended::ForHome(opened) => {
+                let attempt = Attempt {
+                    number: 1,
+                    wait: Duration::ZERO,
+                    address: opened.0,
+                };
+                self.tell_reconnecting(&attempt, "the first host is available again");
+                self.login.partner().inspect(|partner| partner.logged_in(false));
+                return Ok(self.adopt(*opened));
+            }
             Ended::Lost { reason, draining } => (reason, draining),
         };
         let Some(policy) = self.options.reconnect else {
@@ -190,12 +198,7 @@ impl Driver {
             attempt.wait = attempt.wait.max(requested.unwrap_or_default());
             self.tell_reconnecting(&attempt, &reason);
             match self.attempt(attempt).await? {
-                Ok((address, socket, LoggedIn { node, rewind_epoch })) => {
-                    self.address = address;
-                    self.session.connected(node);
-                    self.session.observe_rewind_epoch(rewind_epoch, Instant::now());
-                    return Ok(socket);
-                }
+                Ok(opened) => return Ok(self.adopt(opened)),
                 Err(error) => {
                     refused[host] = !error.may_heal();
                     reason = error.to_string();
@@ -206,6 +209,14 @@ impl Driver {
             }
         }
         Err(CloseReason::Lost(reason))
+    }
+
+    fn adopt(&mut self, (address, socket, logged_in): (usize, Socket, LoggedIn)) -> Socket {
+        self.address = address;
+        self.session.connected(logged_in.node);
+        self.session
+            .observe_rewind_epoch(logged_in.rewind_epoch, Instant::now());
+        socket
     }
 
     /// Only the latest attempt is of interest, so a slow application does not make these pile up.
@@ -261,11 +272,7 @@ impl Driver {
             Order::Call { waiting, .. } => drop(waiting.send(Err(RequestError::Disconnected))),
             Order::KeepPush { id, frame } => self.session.rewinds.keep_push(id, frame),
             Order::ReportDuplicates => self.session.report_duplicates(),
-            Order::Rewound(_)
-            | Order::Frame(_)
-            | Order::WatchStop { .. }
-            | Order::Confirm(_)
-            | Order::Close(_) => {}
+            Order::Frame(_) | Order::WatchStop { .. } | Order::Confirm(_) | Order::Close(_) => {}
         }
     }
 

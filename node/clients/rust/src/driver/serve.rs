@@ -11,6 +11,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::{BoxFuture, pending};
 use futures::stream::SplitSink;
 use futures::{Sink as _, SinkExt as _, StreamExt as _};
 use tim_wire::frame::empty_client_frame;
@@ -20,7 +21,8 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::{Driver, Order, hand_over, hand_over_now};
-use crate::connection::{Socket, message_bytes};
+use crate::connection::{LoggedIn, Socket, message_bytes};
+use crate::login::PARTNER;
 use crate::session::Output;
 
 /// Commands handled before the socket is polled again.
@@ -28,10 +30,16 @@ const ORDERS_PER_TURN: usize = 64;
 /// No further commands are taken while this many frames wait to be written.
 const FRAMES_MAX: usize = 256;
 
+/// Before a return to the first host, the partner has this long to respond to what was sent.
+const DRAIN_MIN: Duration = Duration::from_millis(200);
+const DRAIN_MAX: Duration = Duration::from_secs(2);
+
 /// How a connection ended.
 pub(super) enum Ended {
     ByApplication,
     ForcedLogout,
+    /// The address's first host has accepted a login, at the server address with this index.
+    ForHome(Box<(usize, Socket, LoggedIn)>),
     Lost {
         reason: String,
         /// The server announced that it is going away.
@@ -91,14 +99,31 @@ impl Driver {
         };
         let mut alarm = Box::pin(sleep_until(heartbeat.next));
         let mut unflushed = false;
+        let is_at_partner = self.address == PARTNER;
+        let mut way_home = self.way_home();
+        // The login there, and when it was made. No further commands are taken from then on.
+        let mut home: Option<(Box<_>, Instant)> = None;
         loop {
+            let drain = if self.session.is_idle() {
+                DRAIN_MIN
+            } else {
+                DRAIN_MAX
+            };
+            let leave_at = home.as_ref().map(|(_, since)| *since + drain);
+            if let Some((opened, _)) = home.take_if(|(_, since)| since.elapsed() >= drain) {
+                self.say_goodbye(&mut sink).await;
+                return Ended::ForHome(opened);
+            }
             if self.login.partner().is_some_and(|partner| partner.has_target()) {
                 heartbeat.hurry();
             }
-            self.set_alarm(alarm.as_mut(), heartbeat.next);
+            self.set_alarm(
+                alarm.as_mut(),
+                leave_at.map_or(heartbeat.next, |at| at.min(heartbeat.next)),
+            );
             let Output { frames, events, .. } = &mut self.session.output;
             let has_events = !events.is_empty();
-            let takes_orders = frames.len() < FRAMES_MAX;
+            let takes_orders = frames.len() < FRAMES_MAX && home.is_none();
             let writes = unflushed || !frames.is_empty();
             tokio::select! {
                 message = stream.next(), if !has_events => {
@@ -119,6 +144,7 @@ impl Driver {
                         return Ended::ByApplication;
                     }
                 }
+                opened = &mut way_home, if is_at_partner && home.is_none() => home = Some((opened, Instant::now())),
                 () = alarm.as_mut() => {
                     self.session.tick(Instant::now());
                     if !heartbeat.beat(self.options.encoding, &mut self.session.output.frames) {
@@ -127,6 +153,15 @@ impl Driver {
                 }
             }
         }
+    }
+
+    fn way_home(&self) -> BoxFuture<'static, Box<(usize, Socket, LoggedIn)>> {
+        if self.address != PARTNER {
+            return Box::pin(pending());
+        }
+        let login = self.login.clone();
+        let options = self.options.clone();
+        Box::pin(async move { Box::new(login.await_home(&options).await) })
     }
 
     /// Resets the timer only when necessary, because that costs more than handling a frame.
@@ -189,7 +224,6 @@ impl Driver {
                 Order::WatchStop { id, is_stopped } => self.session.watch_stop(id, is_stopped),
                 Order::KeepPush { id, frame } => self.session.rewinds.keep_push(id, frame),
                 Order::Confirm(confirmation) => self.session.confirm(confirmation),
-                Order::Rewound(epoch) => self.session.observe_rewind_epoch(epoch, Instant::now()),
                 Order::ReportDuplicates => self.session.report_duplicates(),
                 Order::Close(done) => {
                     self.closing = Some(done);

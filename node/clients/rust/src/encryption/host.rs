@@ -7,14 +7,13 @@ use tokio::time::Instant;
 
 use tim_e2ee::private::MailboxHost;
 use tim_e2ee::{Host, HostError};
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::complete::{TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::sync::Mutex;
 
 use super::store::Storage;
 use crate::backoff;
 use crate::messenger::Fetcher;
-use crate::partner::Write;
 use crate::private::Pool;
 use crate::{AccountError, Advice, Client, RequestError};
 
@@ -26,13 +25,13 @@ const BACKOFF_MIN: Duration = Duration::from_millis(50);
 pub(super) const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// Paces the retries of one operation.
-pub(super) struct Retries {
+pub(crate) struct Retries {
     deadline: Instant,
     failures: u32,
 }
 
 impl Retries {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::within(RETRY_MAX)
     }
 
@@ -44,7 +43,7 @@ impl Retries {
     }
 
     /// Waits for the next attempt. Returns false if there is none.
-    pub(super) async fn wait(&mut self) -> bool {
+    pub(crate) async fn wait(&mut self) -> bool {
         if Instant::now() >= self.deadline {
             return false;
         }
@@ -121,16 +120,7 @@ impl Host for ClientHost {
         } else {
             Retries::within(self.retry_max)
         };
-        let result = call(&self.client, &self.requests, &request, retries).await;
-        if let Some(partner) = self
-            .client
-            .login
-            .partner()
-            .filter(|_| request.op == op::PUT_GRANTS && result.is_ok())
-        {
-            partner.record(Write::Grants(Box::new(request)));
-        }
-        to_json(result)
+        to_json(call(&self.client, &self.requests, &request, retries).await)
     }
 
     async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
@@ -165,7 +155,7 @@ impl Host for Fetcher {
     }
 }
 
-fn wall_ms() -> u64 {
+pub(crate) fn wall_ms() -> u64 {
     let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     elapsed.as_millis().try_into().unwrap_or(u64::MAX)
 }

@@ -41,12 +41,14 @@ mod files;
 mod forward;
 mod host;
 mod message;
+mod outbox;
 mod receive;
 mod rewinds;
 mod search;
 mod send;
 mod standby;
 mod store;
+mod twins;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -64,8 +66,10 @@ use crate::{Client, Confirm, ConnectError, Events, Options, Rejection, RequestEr
 pub use continuation::Continuation;
 pub use files::UploadedFile;
 pub use host::ClientHost;
+pub(crate) use host::{Retries, wall_ms};
 pub use message::Protection;
 pub use send::EncryptedSent;
+pub(crate) use store::Storage;
 pub use store::{DeviceStore, StoreError};
 pub use tim_e2ee as e2ee;
 pub use tim_e2ee::{Access, Contact, Content, Kind, Member, RecoveryKey, Status, Trust};
@@ -134,6 +138,8 @@ struct Shared {
     grants_host: AtomicUsize,
     keeps_udtype: bool,
     mailboxes: Arc<Mutex<Pool>>,
+    outbox_storage: Option<Arc<Storage>>,
+    read_mids: Mutex<twins::ReadMids>,
 }
 
 impl fmt::Debug for Encryption {
@@ -180,8 +186,9 @@ impl Encryption {
         Self::start(client, store, false)
     }
 
-    fn start(client: Client, store: DeviceStore, keeps_udtype: bool) -> Result<Self, Error> {
+    fn start(client: Client, mut store: DeviceStore, keeps_udtype: bool) -> Result<Self, Error> {
         let requests = Arc::<AtomicU64>::default();
+        let (saved_outbox, outbox_storage) = store.outbox.take().unzip();
         let (state, storage) = store.into_parts();
         let host = ClientHost::new(client.clone(), storage, Arc::clone(&requests));
         let mailboxes = Arc::clone(&host.mailboxes);
@@ -194,7 +201,10 @@ impl Encryption {
             grants_host: AtomicUsize::default(),
             keeps_udtype,
             mailboxes,
+            outbox_storage: outbox_storage.map(Arc::new),
+            read_mids: Mutex::default(),
         }));
+        outbox::follow(&encryption, &saved_outbox.unwrap_or_default());
         rewinds::follow(&encryption);
         standby::follow(&encryption);
         Ok(encryption)

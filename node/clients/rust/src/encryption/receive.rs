@@ -2,10 +2,11 @@
 
 use std::collections::HashMap;
 
-use tim_e2ee::{Decrypted, Device, Incoming, Kind, State};
+use tim_e2ee::{Decrypted, Device, Host, Incoming, Kind, State};
 use tim_wire::TimMessage;
 use tim_wire::complete::{TimHistoryItem, TimReaction, TimRequest, TimResponse};
 
+use super::twins::{self, Named, ReadMids};
 use super::{Encryption, Error, host, message};
 use crate::messenger::{Chat, Fetcher, HistoryPage};
 
@@ -72,7 +73,8 @@ impl Encryption {
         mut messages: Vec<TimHistoryItem>,
     ) -> Result<Vec<TimHistoryItem>, Error> {
         let batch = history_batch(&mut messages, self.client().node());
-        let outcomes = self.decrypt(chat, &batch, false).await?;
+        let named = twins::named(messages.iter().map(|item| &item.message));
+        let outcomes = self.decrypt(chat, &batch, false, Some(&named)).await?;
         apply_history(&mut messages, outcomes, self.0.keeps_udtype);
         Ok(messages)
     }
@@ -106,7 +108,11 @@ impl Encryption {
         }
         let mut outcomes = Vec::new();
         for (chat, (indexes, batch)) in batches {
-            outcomes.extend(indexes.into_iter().zip(self.decrypt(&chat, &batch, live).await?));
+            outcomes.extend(
+                indexes
+                    .into_iter()
+                    .zip(self.decrypt(&chat, &batch, live, None).await?),
+            );
         }
         for (index, outcome) in outcomes {
             apply(&mut messages[index], outcome, self.0.keeps_udtype);
@@ -114,14 +120,49 @@ impl Encryption {
         Ok(())
     }
 
-    /// Returns one outcome per input, and fails only if a retry may succeed.
+    /// Returns one outcome per input, and fails only if a retry may succeed. Only history has `twins`.
     #[tim_macros::boxed]
-    async fn decrypt(&self, chat: &Chat, batch: &[Incoming], live: bool) -> Result<Vec<Outcome>, Error> {
+    async fn decrypt(
+        &self,
+        chat: &Chat,
+        batch: &[Incoming],
+        live: bool,
+        twins: Option<&Named>,
+    ) -> Result<Vec<Outcome>, Error> {
         let mut device = self.device().await;
+        let mut read = self.0.read_mids.lock().await;
         let chat = chat.into();
-        let result = device.decrypt(&chat, batch, live).await;
+        let result = match twins {
+            Some(named) => decrypt_history(&mut device, &chat, batch, named, &read).await,
+            None => device.decrypt(&chat, batch, live).await,
+        };
+        if let (Ok(results), true) = (&result, tim_e2ee::network::is_address(self.client().node())) {
+            read.note(batch, results);
+        }
         outcomes_of(batch, result, !device.known_encrypted(&chat))
     }
+}
+
+/// Decrypts a page, and tries what is unreadable as its [twin](twins).
+async fn decrypt_history(
+    device: &mut Device<impl Host>,
+    chat: &tim_e2ee::Chat,
+    batch: &[Incoming],
+    named: &Named,
+    read: &ReadMids,
+) -> Result<Vec<Decrypted>, tim_e2ee::Error> {
+    let mut results = device.decrypt(chat, batch, false).await?;
+    let (indexes, retries): (Vec<_>, Vec<_>) =
+        twins::retries(batch, &results, named, read).into_iter().unzip();
+    if !retries.is_empty() {
+        let retried = Box::pin(device.decrypt(chat, &retries, false)).await?;
+        for (index, result) in indexes.into_iter().zip(retried) {
+            if matches!(result, Decrypted::Content { .. }) {
+                results[index] = result;
+            }
+        }
+    }
+    Ok(results)
 }
 
 impl Fetcher {
@@ -141,7 +182,8 @@ impl Fetcher {
         let mut device = Box::new(Device::new(self.clone(), account, State::parse(state)?)?);
         let batch = history_batch(&mut messages, account);
         let chat = tim_e2ee::Chat::from(chat);
-        let result = device.decrypt(&chat, &batch, false).await;
+        let named = twins::named(messages.iter().map(|item| &item.message));
+        let result = decrypt_history(&mut *device, &chat, &batch, &named, &ReadMids::default()).await;
         let outcomes = outcomes_of(&batch, result, !device.known_encrypted(&chat))?;
         apply_history(&mut messages, outcomes, false);
         Ok(messages)

@@ -172,8 +172,6 @@ impl Encryption {
         let mut retries = Retries::new();
         loop {
             self.end_sessions_after_failover().await;
-            // Restored messages keep their place before this one.
-            self.restore_at_standby().await?;
             let encrypted = self.encrypt(&name, &content, id).await?;
             let mut message = message::outgoing(chat, od_type, content.target, &encrypted);
             message.id = Some(id.unwrap_or_else(new_message_id));

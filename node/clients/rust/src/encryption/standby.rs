@@ -1,7 +1,5 @@
-//! Prepares an address's device for a failover to a partner, and repairs what the failed host has lost.
+//! Prepares an address's device for a failover to a partner.
 
-use std::collections::HashMap;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -11,11 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::host::{self, Retries};
 use super::{Encryption, Error, Shared};
-use crate::driver::Order;
-use crate::messenger::Chat;
-use crate::partner::Write;
 use crate::{Advice, RequestError, SendError, backoff};
 
 /// Another device may add or change the standby at any time.
@@ -49,7 +43,14 @@ async fn run(shared: Weak<Shared>, mut logins: watch::Receiver<bool>, changes: A
     while let Some(encryption) = shared.upgrade().map(Encryption) {
         let is_at_standby = *logins.borrow_and_update();
         let result = if is_at_standby {
-            encryption.restore_at_standby().await
+            // The standby may lack this device's latest keys and private names.
+            encryption
+                .device()
+                .await
+                .sync()
+                .await
+                .map(drop)
+                .map_err(Error::from)
         } else {
             encryption.prepare_failover().await
         };
@@ -118,78 +119,5 @@ impl Encryption {
             device.keep_settings(&settings).await?;
         }
         Ok(device.keep_standby_login(login).await?)
-    }
-
-    /// At the standby, repeats the recent messages that it lacks, after their grants. They have the same
-    /// bytes, so they are shown once if the first host returns with them.
-    #[tim_macros::boxed]
-    pub(super) async fn restore_at_standby(&self) -> Result<(), Error> {
-        let client = self.client();
-        let Some(partner) = client
-            .login
-            .partner()
-            .filter(|partner| *partner.is_in_use.borrow())
-        else {
-            return Ok(());
-        };
-        let _only = partner.restoring.lock().await;
-        // A host that has a message also has the grants before it.
-        let mut grants = HashMap::<Option<Chat>, Vec<TimRequest>>::new();
-        let mut has_lost = false;
-        for write in partner.writes() {
-            let (message, mid) = match write {
-                Write::Grants(request) => {
-                    let chat = Chat::named(request.peer.clone(), request.room.clone());
-                    grants.entry(chat).or_default().push(*request);
-                    continue;
-                }
-                Write::Message { message, mid } => (message, mid),
-            };
-            let Some(chat) = Chat::of_message(&message, client.node()) else {
-                continue;
-            };
-            let earlier = grants.remove(&Some(chat.clone())).unwrap_or_default();
-            let page = TimRequest {
-                mid: Some(mid.saturating_add(1)),
-                ..chat.history_request(1)
-            };
-            let page = unless_refused(host::call(client, &self.0.requests, &page, Retries::new()).await)?;
-            let mut items = page.into_iter().flat_map(|page| page.messages).flatten();
-            if !items.any(|item| item.message.mid == Some(mid)) {
-                self.repeat_grants(earlier).await?;
-                match client.send_message(*message).await {
-                    Ok(sent) => has_lost |= sent.mid != Some(mid),
-                    Err(SendError::Rejected(_)) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
-        }
-        // These belong to messages that were in flight.
-        self.repeat_grants(grants.into_values().flatten().collect())
-            .await?;
-        partner.clear();
-        if has_lost {
-            // The restored messages have new `mid`s.
-            partner.losses.fetch_add(1, Ordering::Relaxed);
-            client
-                .order(Order::Rewound(client.rewind_epoch().wrapping_add(1)))
-                .await?;
-        }
-        Ok(())
-    }
-
-    async fn repeat_grants(&self, requests: Vec<TimRequest>) -> Result<(), RequestError> {
-        for request in requests {
-            unless_refused(host::call(self.client(), &self.0.requests, &request, Retries::new()).await)?;
-        }
-        Ok(())
-    }
-}
-
-/// A refusal means that the conversation or its keys have changed. The first host still has the write.
-fn unless_refused<T>(result: Result<T, RequestError>) -> Result<Option<T>, RequestError> {
-    match result {
-        Err(RequestError::Rejected(_)) => Ok(None),
-        other => other.map(Some),
     }
 }

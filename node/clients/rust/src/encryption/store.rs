@@ -23,6 +23,8 @@ pub struct DeviceStore {
     state: State,
     storage: Option<Storage>,
     is_shared: bool,
+    /// An address's saved outbox, and where to save it.
+    pub(super) outbox: Option<(Vec<u8>, Storage)>,
 }
 
 impl fmt::Debug for DeviceStore {
@@ -34,7 +36,8 @@ impl fmt::Debug for DeviceStore {
 
 impl DeviceStore {
     /// Opens the file of a device, or prepares a new device if there is none. On Unix only its owner can read
-    /// the file.
+    /// the file. An address's [waiting writes](super::Encryption::waiting_writes) are kept beside it, with
+    /// the suffix `.outbox`.
     ///
     /// # Errors
     /// The file is unreadable or damaged. It is left as it is.
@@ -62,6 +65,7 @@ impl DeviceStore {
             state,
             storage: file.map(|file| Storage::File(Arc::new(file))),
             is_shared,
+            outbox: (!is_shared).then(|| outbox_file(path)).transpose()?,
         })
     }
 
@@ -72,6 +76,7 @@ impl DeviceStore {
             state: new_state(),
             storage: None,
             is_shared: false,
+            outbox: None,
         }
     }
 
@@ -87,6 +92,22 @@ impl DeviceStore {
             state,
             storage: Some(Storage::Application(Arc::new(save))),
             is_shared: false,
+            outbox: None,
+        }
+    }
+
+    /// Keeps an address's [waiting writes](super::Encryption::waiting_writes) between runs, for a store
+    /// [with the application's storage](Self::with_storage). `save` works as it does there, and `saved` is
+    /// what it has stored last, at first nothing.
+    #[must_use]
+    pub fn with_outbox(
+        self,
+        saved: Vec<u8>,
+        save: impl Fn(&[u8]) -> io::Result<()> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            outbox: Some((saved, Storage::Application(Arc::new(save)))),
+            ..self
         }
     }
 
@@ -135,10 +156,29 @@ fn new_state() -> State {
     State::new(&format!("{:032x}", rand::random::<u128>()))
 }
 
+/// The file exists only while writes are waiting.
+fn outbox_file(device: &Path) -> io::Result<(Vec<u8>, Storage)> {
+    let path = device.with_added_extension("outbox");
+    let saved = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        read => read?,
+    };
+    let writing = std::sync::Mutex::new(());
+    let save = move |bytes: &[u8]| {
+        let _writing = writing.lock();
+        if bytes.is_empty() {
+            fs::remove_file(&path)
+        } else {
+            replace(&path, bytes)
+        }
+    };
+    Ok((saved, Storage::Application(Arc::new(save))))
+}
+
 type Save = dyn Fn(&[u8]) -> io::Result<()> + Send + Sync;
 
 /// The place where a device saves its state.
-pub(super) enum Storage {
+pub(crate) enum Storage {
     File(Arc<StateFile>),
     Application(Arc<Save>),
 }
@@ -153,7 +193,7 @@ impl fmt::Debug for Storage {
 }
 
 impl Storage {
-    pub(super) async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
+    pub(crate) async fn save(&self, state: Vec<u8>) -> Result<(), HostError> {
         match self {
             Self::File(file) => Ok(file.save(state).await?),
             Self::Application(save) => {
@@ -165,7 +205,7 @@ impl Storage {
 }
 
 #[derive(Debug)]
-pub(super) struct StateFile {
+pub(crate) struct StateFile {
     path: PathBuf,
     /// The file lock excludes other processes, and the mutex excludes a write whose caller was cancelled.
     lock: std::sync::Mutex<FileLock>,
@@ -184,16 +224,20 @@ impl StateFile {
 
     fn replace(&self, state: &[u8]) -> io::Result<()> {
         let _writing = self.lock.lock();
-        let temporary = self.path.with_added_extension("new");
-        let mut file = private_file(&temporary)?;
-        file.write_all(state)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &self.path)?;
-        if cfg!(unix) {
-            File::open(directory(&self.path))?.sync_all()?;
-        }
-        Ok(())
+        replace(&self.path, state)
     }
+}
+
+fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let temporary = path.with_added_extension("new");
+    let mut file = private_file(&temporary)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename(&temporary, path)?;
+    if cfg!(unix) {
+        File::open(directory(path))?.sync_all()?;
+    }
+    Ok(())
 }
 
 fn directory(path: &Path) -> &Path {

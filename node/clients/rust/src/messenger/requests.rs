@@ -23,6 +23,14 @@ impl Client {
     /// [`Self::call`] with the complete structs, which are not a stable interface.
     #[doc(hidden)]
     pub async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+        match self.courier() {
+            Some(courier) => courier.call(request).await,
+            None => self.call_directly(request).await,
+        }
+    }
+
+    /// Bypasses an address's outbox.
+    pub(crate) async fn call_directly(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
         let operation = request.op.clone();
         let (id, frame) = self.request_frame(request)?;
         let (waiting, response) = oneshot::channel();

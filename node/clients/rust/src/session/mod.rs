@@ -195,6 +195,16 @@ impl Session {
         self.reports_duplicates = true;
     }
 
+    /// Returns whether no message or request awaits its outcome.
+    pub(crate) fn is_idle(&self) -> bool {
+        let deadlines = [
+            self.outbox.deadline(),
+            self.calls.deadline(),
+            self.histories.deadline(),
+        ];
+        deadlines.iter().all(Option::is_none)
+    }
+
     /// Returns when [`Self::tick`] is next due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let later = self.output.later.front().map(|(time, _)| *time);

@@ -152,6 +152,8 @@ pub(in crate::access) fn of_request(
         proof: _,
         with_standby: _,
         settings: _,
+        events: _,
+        position: _,
         // Mailboxes belong to no account.
         mailbox: _,
         // A mention reaches only a reader of the message.

@@ -62,6 +62,34 @@ wire_struct! {
     }
 }
 
+wire_struct! {
+    /// The writes that an address's other host lacks, in one conversation or in the account.
+    #[derive(Debug)]
+    pub struct TimOutbox {
+        /// The events after the request's `position` that this host has signed, up to the caller's latest.
+        required 1 "events" events: Vec<TimOutboxEvent>,
+        /// The other host has the events before this position. Absent if it has all.
+        optional 2 "first" first: i64,
+        /// Whether it lacks a change of the caller's read position or preferences in the conversation.
+        /// Without a conversation, a change of the profile or the devices.
+        required 3 "lacksState" lacks_state: bool,
+    }
+}
+
+wire_struct! {
+    /// A signed event of a conversation.
+    #[derive(Debug)]
+    pub struct TimOutboxEvent {
+        /// Its position in this host's log. It is valid until the next rewind.
+        required 1 "position" position: i64,
+        /// Its `mid`.
+        required 2 "mid" mid: i64,
+        /// An item for the request's `events`. Without it, this entry stands for events that exceed the
+        /// response's limits.
+        optional 3 "data" data: Bytes,
+    }
+}
+
 pub mod hosting {
     //! Values of `TimNetwork.state`.
 

@@ -137,6 +137,12 @@ wire_struct! {
         /// `joinNetwork`: the `settings` that a former host has returned. A new host applies them.
         optional 62 "settings" settings: String,
     }
+    since "0.8.0" {
+        /// `outbox`: at most 64 events that one of the address's hosts has returned, for this host to store.
+        optional 70 "events" events: Vec<Bytes>,
+        /// `outbox`: only the events after this position are returned.
+        optional 71 "position" position: i64,
+    }
 }
 
 pub mod report {
@@ -307,6 +313,8 @@ pub mod op {
         /// Sends this session the presence of the colleagues in `accounts`, and its changes for two minutes.
         /// It replaces the session's earlier list.
         WATCH_PRESENCE = "watchPresence";
+        /// Stores `events`, and returns as `outbox` the caller's writes that its address's other host lacks.
+        OUTBOX = "outbox";
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::directory::{TimDirectory, TimOpenRoom, TimPerson};
 use super::mailbox::{TimMailbox, TimMailboxInfo, TimMailboxTokens};
-use super::network::TimNetwork;
+use super::network::{TimNetwork, TimOutbox};
 use super::{TimGrant, TimKeyRecord};
 use crate::wire_struct::wire_struct;
 use crate::{TimError, TimMessage};
@@ -104,6 +104,10 @@ wire_struct! {
     since "0.7.0" {
         /// `standbyCredential`: an opaque copy of the address's profile and preferences, for a forced move.
         optional 51 "settings" settings: String,
+    }
+    since "0.8.0" {
+        /// `outbox`: the writes that the address's other host lacks.
+        optional 70 "outbox" outbox: TimOutbox,
     }
 }
 

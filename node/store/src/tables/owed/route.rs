@@ -2,13 +2,12 @@
 
 use sea_orm::QueryResult;
 use tim_core::id::{ConversationId, Epoch, Seq};
-use tim_core::placement;
 use tim_federation::ClusterId;
 
 use super::clear::{change_owed_in, clear_row};
 use super::list::{Backlog, COUNTED_MAX};
 use super::mark::{OwedWrites, write_rows};
-use super::{CLEARED, Owed, OwedKey, OwedPeer, ROUTER, Subject, wall_ns};
+use super::{CLEARED, Owed, OwedKey, OwedPeer, ROUTER, Subject, subject_key, wall_ns};
 use crate::sql::column::Sealed;
 use crate::sql::entity::{self, OWED, REPLICA};
 use crate::sql::error::StoreError;
@@ -97,21 +96,34 @@ pub async fn peers(
     conversation: &ConversationId,
     epoch: Epoch,
 ) -> Result<Vec<OwedPeer>, StoreError> {
+    let rows = recipients(database, &Subject::Conversation(*conversation), epoch).await?;
+    Ok(rows.into_iter().map(|(peer, _)| peer).collect())
+}
+
+/// Returns the recipients that a subject in a signed conversation is owed to, each with its first owed entry.
+pub async fn recipients(
+    database: &Database,
+    subject: &Subject,
+    epoch: Epoch,
+) -> Result<Vec<(OwedPeer, Seq)>, StoreError> {
     let text = &format!(
-        "SELECT subject, peer, sealed FROM tim_owed WHERE slot = ? AND subject = ? AND kind <> {CLEARED}"
+        "SELECT subject, peer, sealed, first_seq FROM tim_owed \
+         WHERE slot = ? AND subject = ? AND kind <> {CLEARED}"
     );
-    let slot = placement::slot(&conversation.0);
-    let key = database.keys().conversation(conversation);
+    let slot = subject.slot();
+    let key = subject_key(database, subject);
     let rows = database
         .transact(Access::Read, async |transaction| {
-            transaction
-                .admit_one(&conversation.0, epoch, Access::Read)
-                .await?;
+            transaction.admit_slot(slot, epoch, Access::Read).await?;
             let values = params![slot, key];
             transaction.rows(OWED.select(), text, values).await
         })
         .await?;
-    rows.iter().map(|row| recipient(database, row)).collect()
+    let decode = |row| {
+        let (.., first): (RowKey, RowKey, Sealed, Seq) = database.decode(row)?;
+        Ok((recipient(database, row)?, first))
+    };
+    rows.iter().map(decode).collect()
 }
 
 /// Counts the rows of all recipients, up to 100,000.

@@ -347,7 +347,13 @@ impl<'a> Subject<'a> {
             room: address.ack(Command::Business).await.n,
             ..request(op::CONTINUE_ROOM)
         };
+        let outbox = TimRequest {
+            room: continuation.room.clone(),
+            ..request(op::OUTBOX)
+        };
         self.measure(page::operation(op::CONTINUE_ROOM), address.call(continuation))
+            .await;
+        self.measure(page::operation(op::OUTBOX), address.call(outbox))
             .await;
         address.close().await;
         for request in [

@@ -5,15 +5,19 @@ use super::membership::Membership;
 use super::owner::address_key_files;
 use super::{Owner, set_up_device};
 use crate::arguments::{Global, LoginArguments};
-use crate::chat::Place;
+use crate::chat::accounts::Accounts;
 use crate::chat::keys::{self, KeyFiles};
 use crate::chat::opening::{self, Login, Password};
+use crate::chat::{Place, password};
 use crate::failure::{Failure, Outcome};
-use crate::servers;
+use crate::servers::{self, LocalServer};
+use crate::target::means_kubernetes;
 use crate::terminal::{Terminal, sanitize};
+use std::path::Path;
 use tim_catalogue::command_line;
 use tim_client::encryption::{DeviceStore, Encryption};
 use tim_client::messenger::MessengerOptions;
+use tim_client::network::AddressLogin;
 use tim_client::{Confirm, Options};
 
 /// A device that is logged in as its address, and has its keys.
@@ -43,18 +47,16 @@ pub(in crate::chat) async fn open_address(
     };
     owner.require_keys()?;
     let key_files = owner.key_files(global, login, owner.address()?);
-    let standby = owner.standby(terminal, global).await?;
     let partner = owner.network.standby.as_ref();
     let partner = partner.and_then(|partner| partner.client_url.clone());
-    let other = standby.as_ref().map(|standby| standby.name.clone()).or(partner);
-    let hosts = [owner.host_name(), other.unwrap_or_default()];
+    let hosts = [owner.host_name(), partner.unwrap_or_default()];
     if let Some(note) = standby_note(&owner.network) {
         terminal.message(note);
     }
     let store = DeviceStore::open(&key_files.device).map_err(keys::failure)?;
     let is_shared = store.is_shared();
     keys::require_exclusive(is_exclusive && is_shared)?;
-    let (encryption, login) = owner.log_in_as_address(store, standby, confirm).await?;
+    let (encryption, login) = owner.log_in_as_address(store, confirm).await?;
     let place = owner.close().await;
     set_up_device(terminal, &key_files, (&encryption, is_shared), None).await?;
     Ok(AddressSession {
@@ -102,11 +104,29 @@ async fn at_standby(
         known.host_name(),
         place.shown
     ));
-    let options = Options {
-        confirm,
-        ..opening::options(&place.server, "", "")
+    let (options, messenger, password) = match way_home(terminal, global, login, &known).await {
+        Some((home, password)) => {
+            let mut address = AddressLogin::new(&known.address);
+            if let Some(tls) = &place.server.tls {
+                address = address.trusting_partner(tls.clone());
+            }
+            let options = opening::options(&home, &login.account, &password.text);
+            (options, MessengerOptions::default().address(address), password)
+        }
+        None => {
+            terminal.message(format!(
+                "This chat cannot return to {}; restart it then.",
+                known.host_name()
+            ));
+            let password = Password {
+                text: String::new(),
+                is_generated: false,
+            };
+            let messenger = MessengerOptions::default().credential(standby.credential);
+            (opening::options(&place.server, "", ""), messenger, password)
+        }
     };
-    let messenger = MessengerOptions::default().credential(standby.credential);
+    let options = Options { confirm, ..options };
     let connected = Encryption::connect(options, messenger, store).await;
     let (encryption, events) = connected
         .map_err(|error| unreachable.detail(format!("standby: {}", sanitize(&error.to_string()))))?;
@@ -115,16 +135,75 @@ async fn at_standby(
         client: encryption.client().clone(),
         events,
         encryption: None,
-        password: Password {
-            text: String::new(),
-            is_generated: false,
-        },
+        password,
+    };
+    let home = if login.password.text.is_empty() {
+        &place.shown
+    } else {
+        known.host_name()
     };
     Ok(AddressSession {
-        hosts: [place.shown.clone(), String::new()],
+        hosts: [home.to_owned(), place.shown.clone()],
         place,
         key_files,
         encryption,
         login,
     })
+}
+
+/// Returns the server and the password with which a chat returns from the standby. A cluster on Kubernetes
+/// has no address while it is down.
+#[tim_macros::boxed]
+async fn way_home(
+    terminal: &Terminal,
+    global: &Global,
+    login: &LoginArguments,
+    known: &Membership,
+) -> Option<(tim_client::Server, Password)> {
+    let authorities = login.ca.as_deref();
+    let (server, accounts) = if !login.url.is_empty() {
+        (servers::elsewhere(&login.url, authorities).ok()?, None)
+    } else if means_kubernetes(global, global.is_plugin) {
+        return None;
+    } else {
+        let found = LocalServer::find_stopped(global, login.cluster.as_deref())
+            .await
+            .ok()?;
+        (
+            found.trusting(authorities).ok()?,
+            Some(found.accounts_file("chat-accounts.json").ok()?),
+        )
+    };
+    let home = Place {
+        server,
+        accounts,
+        password: None,
+        invitation_code: None,
+        cluster: None,
+        key: None,
+        shown: String::new(),
+    };
+    // The first attempt has consumed a password on standard input.
+    let file = login
+        .password_file
+        .as_deref()
+        .filter(|file| *file != Path::new("-"));
+    let given = password::given(file).ok()?;
+    let (accounts, key) = home.accounts_file();
+    let accounts = Accounts::open(&accounts, &key).ok()?;
+    let generated = accounts.get(&login.account).map(|own| own.password().to_owned());
+    drop(accounts);
+    let is_generated = given.is_none() && generated.is_some();
+    let text = match given.or(generated) {
+        Some(text) => text,
+        None => {
+            let question = format!(
+                "Password for {} at {} (empty to skip):",
+                login.account,
+                known.host_name()
+            );
+            password::prompt(terminal, &question).await.ok()??
+        }
+    };
+    (!text.is_empty()).then_some((home.server, Password { text, is_generated }))
 }

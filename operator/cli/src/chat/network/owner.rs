@@ -3,10 +3,9 @@
 use super::failure;
 use super::membership::Membership;
 use crate::arguments::{Global, LoginArguments};
-use crate::chat::accounts::{Accounts, DOMAIN};
 use crate::chat::keys::{self, DEVICE_NAME, KeyFiles};
 use crate::chat::opening::{self, Login, Password, Purpose};
-use crate::chat::{Place, data_directory, password, place};
+use crate::chat::{Place, data_directory, place};
 use crate::failure::Outcome;
 use crate::servers;
 use crate::target::parent_directory;
@@ -17,11 +16,9 @@ use tim_client::encryption::e2ee::Error;
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey, Status};
 use tim_client::messenger::MessengerOptions;
 use tim_client::network::{AddressLogin, Hosting, Network};
-use tim_client::{Client, Confirm, Credentials, Options, Server};
+use tim_client::{Client, Confirm, Options};
 use tim_local::directory::LocalDirectory;
 
-/// With three unanswered pings, a client that has a standby leaves a silent host within 8 s.
-const STANDBY_PING_INTERVAL: Duration = Duration::from_secs(2);
 const RELOGINS_MAX: usize = 3;
 const RELOGIN_DELAY: Duration = Duration::from_millis(500);
 
@@ -34,13 +31,6 @@ pub(in crate::chat) struct Owner {
     password: Password,
     /// The hosts of the address that the account has had on this cluster, if it has moved.
     new_hosts: Option<String>,
-}
-
-/// The other host of an address.
-pub(in crate::chat) struct Standby {
-    pub(in crate::chat) name: String,
-    server: Server,
-    credentials: Credentials,
 }
 
 impl Owner {
@@ -182,61 +172,6 @@ impl Owner {
         address_key_files(&self.place, global, login, address)
     }
 
-    /// Returns the address's other host if this machine can log in there, and otherwise reports why not. The
-    /// client fails over to a partner by itself.
-    pub(in crate::chat) async fn standby(
-        &self,
-        terminal: &Terminal,
-        global: &Global,
-    ) -> Outcome<Option<Standby>> {
-        let Some(host) = self
-            .network
-            .hosts
-            .iter()
-            .find(|host| host.id != self.network.cluster.id && self.network.standby.is_none())
-        else {
-            return Ok(None);
-        };
-        let known = Membership::of(global, self.address()?);
-        let Some(known) = known.iter().find(|known| known.cluster_id == host.id) else {
-            terminal.message(
-                "No failover: run tim network find --as NAME once for your other host on this machine.",
-            );
-            return Ok(None);
-        };
-        let name = known.host_name().to_owned();
-        let account = &known.account;
-        let Ok(place) = place(global, &known.login()).await else {
-            terminal.message(format!("No failover: {name} is not available."));
-            return Ok(None);
-        };
-        let (file, server) = place.accounts_file();
-        let generated = Accounts::open(&file, &server)?
-            .get(account)
-            .map(|own| own.password().to_owned());
-        let password = match generated {
-            Some(password) => Some(password),
-            None => {
-                password::prompt(
-                    terminal,
-                    &format!("Password for {account} at {name} (empty to skip):"),
-                )
-                .await?
-            }
-        };
-        let Some(password) = password.filter(|password| !password.is_empty()) else {
-            terminal.message(format!(
-                "No failover: there is no password for {account} at {name}."
-            ));
-            return Ok(None);
-        };
-        Ok(Some(Standby {
-            credentials: Credentials::password(account, &password, DOMAIN),
-            server: place.server,
-            name,
-        }))
-    }
-
     /// Fails while a new standby lacks the address's keys, because a device would create others.
     pub(in crate::chat) fn require_keys(&self) -> Outcome<()> {
         if self.network.state == Some(Hosting::Copying) && self.network.hosts.len() > 1 {
@@ -251,10 +186,9 @@ impl Owner {
     pub(in crate::chat) async fn log_in_as_address(
         &self,
         store: DeviceStore,
-        standby: Option<Standby>,
         confirm: Confirm,
     ) -> Outcome<(Encryption, Login)> {
-        let (mut options, mut address) = self.address_login(confirm).await?;
+        let (options, mut address) = self.address_login(confirm).await?;
         let has_partner = self.network.standby.is_some();
         if let Some(tls) = has_partner
             .then(|| servers::trusting_others(self.login.ca.as_deref()))
@@ -262,10 +196,6 @@ impl Owner {
             .flatten()
         {
             address = address.trusting_partner(tls);
-        }
-        if let Some(standby) = standby {
-            options.ping_interval = STANDBY_PING_INTERVAL;
-            address = address.standby(standby.server, standby.credentials);
         }
         let messenger = MessengerOptions::default().address(address);
         let connected = Encryption::connect(options, messenger, store).await;

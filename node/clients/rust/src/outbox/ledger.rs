@@ -1,0 +1,308 @@
+//! The writes that only one of an address's hosts is known to have. No I/O.
+
+use serde_json::{Value, json};
+use tim_wire::complete::{TimOutbox, TimOutboxEvent, TimRequest};
+use tim_wire::{Encoding, TimNodes, WireStruct};
+
+use super::Waiting;
+use crate::messenger::Chat;
+
+/// Beyond this, a write is listed as waiting, but cannot be handed over.
+const BYTES_MAX: usize = 1 << 20;
+const ENTRIES_MAX: usize = 1024;
+const REPEATS_MAX: usize = 64;
+/// A host gives up on its peer after the same time.
+const AGE_MS_MAX: u64 = 30 * 24 * 3_600_000;
+
+/// A host between two rewinds. Positions in a log are valid only there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Place {
+    /// The standby's URL, or empty for the home.
+    pub(super) url: String,
+    pub(super) epoch: i64,
+}
+
+/// A write that is no event. It is safe to repeat.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Repeat {
+    Call(Box<TimRequest>),
+    Profile(Box<TimNodes>),
+}
+
+impl Repeat {
+    /// Whether `earlier` has no effect once this is repeated.
+    fn replaces(&self, earlier: &Self) -> bool {
+        let (Self::Call(new), Self::Call(old)) = (self, earlier) else {
+            return self == earlier;
+        };
+        (&new.op, &new.device) == (&old.op, &old.device)
+            && new.mid >= old.mid
+            && new.pinned.is_some() >= old.pinned.is_some()
+            && new.muted.is_some() >= old.muted.is_some()
+    }
+}
+
+/// The writes of one place, in one conversation or in the account.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Entry {
+    pub(super) place: Place,
+    pub(super) chat: Option<Chat>,
+    /// When it last grew, in Unix milliseconds.
+    changed_ms: u64,
+    pub(super) events: Vec<TimOutboxEvent>,
+    pub(super) repeats: Vec<Repeat>,
+}
+
+impl Entry {
+    /// The position of the last event, or 0.
+    pub(super) fn position(&self) -> i64 {
+        self.events.last().map_or(0, |event| event.position)
+    }
+
+    fn to_json(&self) -> Value {
+        let (peer, room) = match &self.chat {
+            Some(Chat::Peer(peer)) => (Some(peer), None),
+            Some(Chat::Room(room)) => (None, Some(room)),
+            None => (None, None),
+        };
+        let repeats = self.repeats.iter().map(|repeat| match repeat {
+            Repeat::Call(request) => encode(&**request),
+            Repeat::Profile(nodes) => encode(&**nodes),
+        });
+        json!({
+            "url": self.place.url,
+            "epoch": self.place.epoch,
+            "peer": peer,
+            "room": room,
+            "changedMs": self.changed_ms,
+            "events": Value::from_iter(self.events.iter().map(encode)),
+            "repeats": Value::from_iter(repeats),
+        })
+    }
+
+    fn parse(stored: &Value) -> Option<Self> {
+        let text = |key: &str| stored[key].as_str().map(str::to_owned);
+        let repeat = |value: &Value| match value.get("op") {
+            Some(_) => decode(value).map(Box::new).map(Repeat::Call),
+            None => decode(value).map(Box::new).map(Repeat::Profile),
+        };
+        Some(Self {
+            place: Place {
+                url: text("url")?,
+                epoch: stored["epoch"].as_i64()?,
+            },
+            chat: Chat::named(text("peer"), text("room")),
+            changed_ms: stored["changedMs"].as_u64()?,
+            events: stored["events"]
+                .as_array()?
+                .iter()
+                .map(decode)
+                .collect::<Option<_>>()?,
+            repeats: stored["repeats"]
+                .as_array()?
+                .iter()
+                .map(repeat)
+                .collect::<Option<_>>()?,
+        })
+    }
+}
+
+fn encode(value: &impl WireStruct) -> Value {
+    serde_json::from_slice(&value.encode_payload(Encoding::Json)).unwrap_or_default()
+}
+
+fn decode<T: WireStruct>(value: &Value) -> Option<T> {
+    T::decode_payload(&value.to_string().into(), Encoding::Json).ok()
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Ledger {
+    /// Oldest first.
+    pub(super) entries: Vec<Entry>,
+}
+
+impl Ledger {
+    /// Returns `None` if the bytes are damaged.
+    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+        if bytes.is_empty() {
+            return Some(Self::default());
+        }
+        let stored: Value = serde_json::from_slice(bytes).ok()?;
+        let entries = stored["entries"].as_array()?.iter().map(Entry::parse);
+        Some(Self {
+            entries: entries.collect::<Option<_>>()?,
+        })
+    }
+
+    /// An empty ledger has no bytes.
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        if self.entries.is_empty() {
+            return Vec::new();
+        }
+        let entries = Value::from_iter(self.entries.iter().map(Entry::to_json));
+        json!({ "entries": entries }).to_string().into_bytes()
+    }
+
+    /// Returns a copy of an entry, which may be empty.
+    pub(super) fn held(&self, place: &Place, chat: Option<&Chat>) -> Entry {
+        let found = self.index(place, chat).map(|index| self.entries[index].clone());
+        found.unwrap_or_else(|| Entry {
+            place: place.clone(),
+            chat: chat.cloned(),
+            changed_ms: 0,
+            events: Vec::new(),
+            repeats: Vec::new(),
+        })
+    }
+
+    /// Applies a host's response. It releases only what was `held` before the request.
+    pub(super) fn update(&mut self, held: &Entry, outbox: TimOutbox, now_ms: u64) {
+        let events = self.entries.iter().flat_map(|entry| &entry.events);
+        let mut bytes: usize = events.map(size).sum();
+        self.change(held, |entry| {
+            let is_owed = |position| outbox.first.is_some_and(|first| position >= first);
+            (entry.events).retain(|event| event.position > held.position() || is_owed(event.position));
+            (entry.repeats).retain(|repeat| outbox.lacks_state || !held.repeats.contains(repeat));
+            for mut event in outbox.events {
+                if event.position <= entry.position() {
+                    continue;
+                }
+                entry.changed_ms = now_ms;
+                bytes += size(&event);
+                event.data = event.data.filter(|_| bytes <= BYTES_MAX);
+                match entry.events.last_mut() {
+                    Some(last) if last.data.is_none() && event.data.is_none() => {
+                        last.position = event.position
+                    }
+                    _ => entry.events.push(event),
+                }
+            }
+        });
+    }
+
+    pub(super) fn add(&mut self, place: &Place, chat: Option<&Chat>, repeat: Repeat, now_ms: u64) {
+        self.change(&self.held(place, chat), |entry| {
+            entry.changed_ms = now_ms;
+            entry.repeats.retain(|earlier| !repeat.replaces(earlier));
+            entry.repeats.push(repeat);
+            entry
+                .repeats
+                .drain(..entry.repeats.len().saturating_sub(REPEATS_MAX));
+        });
+    }
+
+    /// Changes the stored counterpart of `held`, and deletes it once it is empty.
+    pub(super) fn change(&mut self, held: &Entry, change: impl FnOnce(&mut Entry)) {
+        let index = self.index(&held.place, held.chat.as_ref()).unwrap_or_else(|| {
+            self.entries.push(self.held(&held.place, held.chat.as_ref()));
+            self.entries.len() - 1
+        });
+        change(&mut self.entries[index]);
+        (self.entries).retain(|entry| !(entry.events.is_empty() && entry.repeats.is_empty()));
+        self.entries
+            .drain(..self.entries.len().saturating_sub(ENTRIES_MAX));
+    }
+
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        (self.entries).retain(|entry| now_ms.saturating_sub(entry.changed_ms) < AGE_MS_MAX);
+    }
+
+    pub(super) fn waiting(&self) -> Vec<Waiting> {
+        let mut all = Vec::<Waiting>::new();
+        for Entry { chat, events, .. } in &self.entries {
+            let first_mid = events.first().map(|event| event.mid);
+            match all.iter_mut().find(|known| known.chat == *chat) {
+                Some(known) => known.first_mid = known.first_mid.into_iter().chain(first_mid).min(),
+                None => all.push(Waiting {
+                    chat: chat.clone(),
+                    first_mid,
+                }),
+            }
+        }
+        all
+    }
+
+    fn index(&self, place: &Place, chat: Option<&Chat>) -> Option<usize> {
+        (self.entries.iter()).position(|entry| entry.place == *place && entry.chat.as_ref() == chat)
+    }
+}
+
+fn size(event: &TimOutboxEvent) -> usize {
+    event.data.as_ref().map_or(0, bytes::Bytes::len)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOME: Place = Place {
+        url: String::new(),
+        epoch: 7,
+    };
+
+    fn bob() -> Chat {
+        Chat::Peer("bob".to_owned())
+    }
+
+    fn owed(first: Option<i64>, positions: impl IntoIterator<Item = i64>, bytes: usize) -> TimOutbox {
+        let event = |position| TimOutboxEvent {
+            position,
+            mid: 100 + position,
+            data: Some(vec![1; bytes].into()),
+        };
+        TimOutbox {
+            events: positions.into_iter().map(event).collect(),
+            first,
+            lacks_state: false,
+        }
+    }
+
+    fn read(mid: i64) -> Repeat {
+        Repeat::Call(Box::new(TimRequest {
+            mid: Some(mid),
+            ..bob().request("read")
+        }))
+    }
+
+    #[test]
+    fn late_response_releases_only_what_was_held_before_its_request() {
+        let mut ledger = Ledger::default();
+        ledger.update(&ledger.held(&HOME, Some(&bob())), owed(Some(1), 1..3, 1), 0);
+        let before = ledger.held(&HOME, Some(&bob()));
+        ledger.update(&before, owed(Some(2), 3..4, 1), 0);
+        ledger.add(&HOME, Some(&bob()), read(5), 0);
+        assert_eq!(ledger.waiting()[0].first_mid, Some(102));
+        ledger.update(&before, owed(None, [], 1), 0);
+        assert_eq!(ledger.waiting()[0].first_mid, Some(103));
+        assert_eq!(ledger.entries[0].repeats, [read(5)]);
+        ledger.update(&ledger.held(&HOME, Some(&bob())), owed(None, [], 1), 0);
+        assert_eq!(ledger.to_bytes(), b"");
+    }
+
+    #[test]
+    fn writes_beyond_the_limit_stay_listed_until_they_expire() {
+        let mut ledger = Ledger::default();
+        let held = ledger.held(&HOME, Some(&bob()));
+        ledger.update(&held, owed(Some(1), 1..100, BYTES_MAX / 2), 0);
+        let kept = ledger.entries[0].events.iter();
+        let kept = Vec::from_iter(kept.map(|event| (event.position, event.data.is_some())));
+        assert_eq!(kept, [(1, true), (2, true), (99, false)]);
+        ledger.update(&ledger.held(&HOME, Some(&bob())), owed(Some(50), [], 0), 0);
+        assert_eq!(ledger.waiting()[0].first_mid, Some(103));
+        ledger.expire(AGE_MS_MAX);
+        assert_eq!(ledger.waiting(), []);
+    }
+
+    #[test]
+    fn stored_form_keeps_events_and_the_latest_requests() {
+        let mut ledger = Ledger::default();
+        ledger.update(&ledger.held(&HOME, Some(&bob())), owed(Some(1), 1..3, 4), 9);
+        for mid in [1, 3, 2] {
+            ledger.add(&HOME, Some(&bob()), read(mid), 9);
+        }
+        ledger.add(&HOME, None, Repeat::Profile(Box::default()), 9);
+        assert_eq!(ledger.entries[0].repeats, [read(3), read(2)]);
+        assert_eq!(Ledger::parse(&ledger.to_bytes()), Some(ledger));
+        assert_eq!(Ledger::parse(b"{\"entries\": [{}]}"), None);
+    }
+}

@@ -1,0 +1,268 @@
+// Keeps an address's writes until its other host has them, and hands them over after a change of host.
+// docs/clients/network.md#the-outbox specifies it.
+
+import { backoffMs } from "./backoff.ts";
+import { TimError } from "./errors.ts";
+import {
+  add,
+  change,
+  type Entry,
+  expire,
+  held,
+  isAt,
+  isSame,
+  type Ledger,
+  type Owed,
+  type Place,
+  positionOf,
+  type Repeat,
+  type Subject,
+  update,
+  waiting,
+} from "./ledger.ts";
+import { LedgerStore } from "./ledger_store.ts";
+import type { Request } from "./outbox.ts";
+import { clock } from "./platform.ts";
+import type { StandbyHost } from "./standby.ts";
+import { Command, type Payload } from "./wire.ts";
+
+const POLL_BACKOFF_MS = { first: 250, max: 30_000 } as const;
+const RETRY_BACKOFF_MS = { first: 50, max: 2000 } as const;
+/** The limits of one request. */
+const EVENTS_MAX = 64;
+const CHARS_MAX = 350_000;
+/** The operations that add events to their conversation. */
+const EVENT_OPERATIONS = new Set<unknown>([
+  "putGrants",
+  "putMemberList",
+  "pinMessage",
+  "removeReaction",
+  "muteMember",
+  "configureRoom",
+  "continueRoom",
+]);
+const REPEATED_OPERATIONS = new Set<unknown>(["read", "preferences", "hide", "clearHistory", "removeDevice"]);
+/** The values of `rtype` that change a friendship, and those that change a room's members. */
+const FRIEND_CHANGES = new Set<unknown>([4, 6, 7]);
+const MEMBER_CHANGES = new Set<unknown>([12, 13, 15, 16]);
+
+export class Courier {
+  /** The number of the application's calls that have no result yet. */
+  pending = 0;
+  #host: StandbyHost;
+  #store: LedgerStore;
+  #loaded: Promise<void>;
+  /** The handover at the current login and place. */
+  #handover?: { login: string; done: Promise<void> };
+  #timer?: ReturnType<typeof setTimeout>;
+  #rounds = 0;
+  /** Above the IDs of the client's other requests. */
+  #lastId = 2 ** 52;
+
+  constructor(host: StandbyHost) {
+    this.#host = host;
+    this.#store = new LedgerStore(host.store, host.account(), (error) => host.notify(["error", error]));
+    this.#loaded = this.#change((ledger) => ledger);
+    const restart = () => {
+      this.#rounds = 0;
+      this.#schedule(0);
+    };
+    host.client.on("state", restart);
+    host.client.on("rewind", restart);
+  }
+
+  /** Runs a call of the application. A write succeeds once the outbox has it. */
+  async call(request: Request): Promise<Payload[]> {
+    const { connection, call, outboxSize } = this.#host;
+    await this.#loaded;
+    if (!(connection.standby || this.#store.ledger.length > 0) || this.pending >= outboxSize) return call(request);
+    this.pending++;
+    try {
+      return await this.#callAndKeep(request, clock() + this.#host.timeoutMs);
+    } finally {
+      this.pending--;
+    }
+  }
+
+  async #callAndKeep(request: Request, deadline: number): Promise<Payload[]> {
+    // As after a lost response, only these are sent again.
+    const isResent = request.kind === "message" || request.kind === "extension";
+    for (let wasConfirmed = false; ; ) {
+      await this.#online(deadline);
+      const before = this.#place();
+      await this.#handOverOnce();
+      let result: Payload[];
+      try {
+        result = await this.#host.call(request);
+      } catch (error) {
+        if (!isResent || !isFinal(error)) throw error;
+        // The new host may have lacked the message's target or key epoch.
+        if (!isAt(before, this.#place())) continue;
+        throw wasConfirmed ? unconfirmed() : error;
+      }
+      if (await this.#keep(request, result, deadline)) return result;
+      if (!isResent) throw unconfirmed();
+      wasConfirmed = true;
+    }
+  }
+
+  /** Returns false if the host that has confirmed the write is gone before its events are kept. */
+  async #keep(request: Request, [result]: Payload[], deadline: number): Promise<boolean> {
+    const { id: _, ...payload } = request.payload;
+    const place = this.#place();
+    if (REPEATED_OPERATIONS.has(payload.op) || (request.command === Command.Nodes && payload.usermap)) {
+      await this.#change((ledger) => add(ledger, place, payload as Subject, payload, Date.now()));
+    }
+    for (const subject of subjectsOfEvents(request, result)) {
+      for (let failures = 0; ; failures++) {
+        const error = await this.#exchange(place, subject).catch((cause: TimError) => cause);
+        if (!isAt(place, this.#place())) return false;
+        // A final error means that the host is older than the outbox.
+        if (!error || isFinal(error)) break;
+        if (error.kind === "closed" || clock() > deadline) throw unconfirmed(error);
+        await new Promise((resolve) => setTimeout(resolve, backoffMs(RETRY_BACKOFF_MS, failures)));
+      }
+    }
+    return true;
+  }
+
+  /** Keeps a call from reaching the next host before the handover. */
+  #online(deadline: number): Promise<void> {
+    const { connection, client, timeoutMs } = this.#host;
+    const isSettled = () => connection.state === "online" || connection.state === "closed";
+    const timeout = () => new TimError("timeout", `no result within ${timeoutMs} ms; check the connection`);
+    if (clock() > deadline) return Promise.reject(timeout());
+    if (isSettled()) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      const end = () => {
+        off();
+        clearTimeout(timer);
+        if (isSettled()) resolve();
+        else reject(timeout());
+      };
+      const timer = setTimeout(end, deadline - clock());
+      const off = client.on("state", () => isSettled() && end());
+    });
+  }
+
+  #place(): Place {
+    return { url: this.#host.connection.atStandby?.url ?? "", epoch: this.#host.epoch() };
+  }
+
+  #schedule(delayMs: number): void {
+    clearTimeout(this.#timer);
+    const isNeeded = this.#host.connection.state === "online" && this.#store.ledger.length > 0;
+    this.#timer = isNeeded ? setTimeout(() => this.#settle(), delayMs) : undefined;
+  }
+
+  /** Hands over the entries of other places, and releases those that the other host has received. */
+  async #settle(): Promise<void> {
+    const [timer, place] = [this.#timer, this.#place()];
+    await this.#change((ledger) => expire(ledger, Date.now()));
+    await (this.#rounds === 0 ? this.#handOverOnce() : this.#handOver());
+    for (const entry of this.#store.ledger.filter((each) => isAt(each, place))) {
+      await this.#exchange(place, entry, { position: Number.MAX_SAFE_INTEGER }).catch(async (error) => {
+        if (isFinal(error)) await this.#change((ledger) => update(ledger, entry, {}, 0));
+      });
+    }
+    if (timer === this.#timer) this.#schedule(backoffMs(POLL_BACKOFF_MS, ++this.#rounds));
+  }
+
+  #handOverOnce(): Promise<void> {
+    const login = JSON.stringify([this.#host.connection.generation, this.#place()]);
+    if (this.#handover?.login !== login) this.#handover = { login, done: this.#handOver() };
+    return this.#handover.done;
+  }
+
+  async #handOver(): Promise<void> {
+    const place = this.#place();
+    const foreign = this.#store.ledger.filter((entry) => !isAt(entry, place));
+    await Promise.all(foreign.map((entry) => this.#handOverEntry(place, entry)));
+  }
+
+  /** What fails stays in the outbox. */
+  async #handOverEntry(place: Place, entry: Entry): Promise<void> {
+    const hasEvents = await this.#storeEvents(place, entry).then(
+      () => true,
+      () => false,
+    );
+    const done: Repeat[] = [];
+    for (const repeat of entry.repeats) {
+      try {
+        const { call } = this.#host;
+        await (repeat.op ? this.#request(repeat) : call({ kind: "write", command: Command.Nodes, payload: repeat }));
+        if (!isAt(place, this.#place())) break;
+        await this.#change((ledger) => add(ledger, place, entry, repeat, Date.now()));
+      } catch (error) {
+        if (!(hasEvents && isFinal(error))) break;
+      }
+      done.push(repeat);
+    }
+    // Only the host that has confirmed them knows about the events that were not kept.
+    const canAsk = entry.url !== place.url && ["", this.#host.connection.standby?.url].includes(entry.url);
+    await this.#change((ledger) =>
+      change(ledger, entry, ({ events, repeats }) => ({
+        events: events.filter(({ position, data }) => !hasEvents || position > positionOf(entry) || (!data && canAsk)),
+        repeats: repeats.filter((repeat) => !done.some((each) => isSame(each, repeat))),
+      })),
+    );
+  }
+
+  async #storeEvents(place: Place, entry: Entry): Promise<void> {
+    const rest = entry.events.flatMap(({ data }) => data ?? []);
+    while (rest.length > 0) {
+      let chars = 0;
+      const end = rest.findIndex((data, index) => {
+        chars += data.length;
+        return index === EVENTS_MAX || (index > 0 && chars > CHARS_MAX);
+      });
+      await this.#exchange(place, entry, { events: rest.splice(0, end < 0 ? rest.length : end) });
+    }
+  }
+
+  /** Sends the request `outbox`, and applies the response if it comes from `place`. */
+  async #exchange(place: Place, { peer, room }: Subject, fields?: object): Promise<undefined> {
+    const earlier = held(this.#store.ledger, place, { peer, room });
+    const request = { op: "outbox", peer, room, position: positionOf(earlier), ...fields };
+    const [response] = await this.#request(request).finally(() => {
+      if (!isAt(place, this.#place())) throw unconfirmed();
+    });
+    const { outbox = {} } = response as { outbox?: Owed };
+    await this.#change((ledger) => update(ledger, earlier, outbox, Date.now()));
+  }
+
+  #request(fields: Repeat): Promise<Payload[]> {
+    const payload = { ...fields, id: ++this.#lastId };
+    return this.#host.call({ kind: "extension", command: Command.Extension, payload });
+  }
+
+  async #change(changes: (ledger: Ledger) => Ledger): Promise<void> {
+    const { network, notify } = this.#host;
+    await this.#store.change(changes);
+    const all = waiting(this.#store.ledger);
+    if (all.length === 0) this.#rounds = 0;
+    if (this.#timer === undefined) this.#schedule(POLL_BACKOFF_MS.first);
+    if (isSame(all, network.waiting)) return;
+    network.waiting = all;
+    notify(["waiting", all]);
+  }
+}
+
+/** Returns the conversations to which a call adds events. A room's creation is kept with its first member list. */
+function subjectsOfEvents({ command, payload }: Request, result?: Payload): Subject[] {
+  const { op, rtype, node, peer, room } = payload as Request["payload"] & Subject & { node?: string };
+  if (command === Command.Message || command === Command.Revoke || command === Command.Burn) {
+    return [payload.toTid ? { peer: payload.toTid.node } : { room: payload.roomTid?.node }];
+  }
+  if (command === Command.Business && FRIEND_CHANGES.has(rtype)) return [{ peer: node }];
+  if (command === Command.Business && MEMBER_CHANGES.has(rtype)) return [{ room: node }];
+  if (command === Command.Nodes) return Object.keys(payload.roommap ?? {}).map((each) => ({ room: each }));
+  const founded = (result as Subject | undefined)?.room;
+  return EVENT_OPERATIONS.has(op) ? [{ peer, room }, ...(founded ? [{ room: founded }] : [])] : [];
+}
+
+const isFinal = (error: unknown) =>
+  error instanceof TimError && error.kind === "rejected" && !error.temporary && error.reason !== "rewind";
+
+const unconfirmed = (cause?: TimError) =>
+  new TimError("disconnected", "the host was lost; the request may have taken effect", { cause });

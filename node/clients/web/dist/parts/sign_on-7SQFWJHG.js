@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-SKKXXXSZ.js";import"./chunk-HWW2ZMYV.js";import"./chunk-3O2IRQJ7.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
