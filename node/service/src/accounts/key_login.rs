@@ -1,7 +1,7 @@
 //! The credentials of the devices that an address's recovery key has logged in, at either of its hosts.
 //!
 //! The key stands in for the owner's password, and for nothing else: it works only while that password would.
-//! Only the host that has issued a credential accepts it, and whatever revokes the address's sessions ends it.
+//! Only the host that has issued a credential accepts it, and it ends with the address's sessions.
 
 use super::addresses::{OwnerState, owner_state};
 use super::authenticated::Authenticated;

@@ -1,7 +1,7 @@
 //! The state of the requests that share an idempotency key. It does no I/O.
 //!
-//! An attempt claims the key with a lease, which it renews while it runs. After a failure or a crash, a repeat
-//! takes the key over.
+//! An attempt claims the key with a lease, which it renews while it runs. After a failure or a crash, a
+//! repeat takes the key over.
 
 use serde::{Deserialize, Serialize};
 use tim_store::TokenRow;

@@ -37,7 +37,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS as u64 / 3);
 /// The field of a response after whose time a repeat runs again, because its secret has expired.
 const EXPIRY: &str = "expiresUnixMillis";
 
-/// Runs a request's work at most once per `Idempotency-Key`. As an extractor, it is for routes without a body.
+/// Runs a request's work at most once per `Idempotency-Key`. Routes without a body extract it.
 pub(in crate::api) struct Replay(Option<Keys>);
 
 /// [`Body`] with the request's [`Replay`].

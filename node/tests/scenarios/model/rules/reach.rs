@@ -1,5 +1,5 @@
-//! The rules of [`Policy::Assigned`]: only administrators create relations, and a user's request can name only
-//! the people and rooms that it has met through them.
+//! The rules of [`Policy::Assigned`]: only administrators create relations, and a user's request can name
+//! only the people and rooms that it has met through them.
 
 use super::Denial::{Refused, Skipped};
 use super::{Ruling, require};

@@ -75,9 +75,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &JoinAr
     if has_standby {
         await_transfer(terminal, global, &mut owner, active).await?;
     }
-    let (encryption, _) = owner
-        .log_in_as_address(store, Confirm::ByApplication)
-        .await?;
+    let (encryption, _) = owner.log_in_as_address(store, Confirm::ByApplication).await?;
     set_up_device(terminal, &files, (&encryption, is_shared), Some(key.clone())).await?;
     await_transfer(terminal, global, &mut owner, active).await?;
     owner.refresh().await?;
