@@ -39,6 +39,7 @@ pub mod supervisor;
 pub mod suspicions;
 pub mod task;
 pub mod tasks;
+pub mod trace_forwarding;
 
 use tim_macros::boxed;
 

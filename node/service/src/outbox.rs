@@ -13,7 +13,7 @@ use tim_core::reachability::Dependency;
 use tim_core::view::View;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
-use tim_node_runtime::{Runtime, clock, sampled};
+use tim_node_runtime::{Runtime, clock, trace_forwarding};
 use tim_store::{Event, MAX_EVENTS_READ, PollPosition, Recipient, outbox};
 use tim_telemetry::Trace;
 use tokio::time::Instant;
@@ -116,7 +116,7 @@ async fn forward_traces(runtime: &Runtime, consumers: &[Arc<dyn Consumer>]) {
     if webhooks.is_empty() {
         std::future::pending::<()>().await;
     }
-    sampled::forward(runtime, &owners).await;
+    trace_forwarding::forward(runtime, &owners).await;
 }
 
 /// One consumer's queue in one database.

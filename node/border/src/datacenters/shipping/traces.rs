@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use tim_core::duty::Duty;
 use tim_core::id::{DatabaseName, NodeName};
 use tim_core::view::View;
-use tim_node_runtime::sampled;
+use tim_node_runtime::trace_forwarding;
 use tim_telemetry::Trace;
 
 #[crate::boxed]
@@ -19,5 +19,5 @@ pub(super) async fn forward(border: &Border) {
         }
         gateways
     };
-    sampled::forward(&border.runtime, &gateways).await;
+    trace_forwarding::forward(&border.runtime, &gateways).await;
 }
