@@ -58,7 +58,8 @@ impl Accounts {
             let is_interrupted = found.zip(begun_ms).is_some_and(|(found, begun_ms)| {
                 found.created_ns / 1_000_000 >= begun_ms
                     && is_bot(&found)
-                    && (&found.name, &found.domain) == (&account.name, &account.domain)
+                    && found.name.map(|name| name.digest) == account.name.map(|name| name.digest)
+                    && found.domain == account.domain
                     && !differ(&found.profile, &account.profile)
             });
             if !is_interrupted {
