@@ -81,8 +81,10 @@ pub(super) struct TenantSummary {
     invitation_codes: usize,
     /// Whether a rewind is unconfirmed, so that data may be missing and return later.
     rewind_unconfirmed: bool,
-    /// The newest `version` of an export.
+    /// Always 3, which is the newest `version` that release 0.7.0 can import.
     export_version: u64,
+    /// The newest `version` of an export.
+    export_version_max: u64,
 }
 
 /// A page of an export.
@@ -132,7 +134,8 @@ pub(super) async fn summary(
             deletions,
             invitation_codes: codes?.len(),
             rewind_unconfirmed: !caller.service.runtime.databases.trusts_absence(),
-            export_version: tim_import_format::VERSION,
+            export_version: 3,
+            export_version_max: tim_import_format::VERSION,
         })
     };
     Ok(Json(caller.read("summarize_tenant", work).await?))

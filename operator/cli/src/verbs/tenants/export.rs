@@ -92,7 +92,7 @@ pub(super) async fn run(
         endpoint,
         arguments,
     }
-    .all(summary.export_version.unwrap_or(2).min(VERSION))
+    .all(summary.newest_format().min(VERSION))
     .await?;
     for (description, count) in &document.warnings {
         terminal.message(sanitize(&format!("warning: {description}: {count}")));
