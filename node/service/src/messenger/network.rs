@@ -9,8 +9,8 @@ use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
-use futures::future::try_join3;
-use tim_core::id::RoomId;
+use futures::future::{try_join, try_join3};
+use tim_core::id::{AccountId, RoomId};
 use tim_federation::{Address, RoomName};
 use tim_wire::complete::{TimResponse, op};
 
@@ -113,8 +113,7 @@ impl Handler for Request {
                 response.outbox = Some(service.addresses.outbox(account, request).await?)
             }
             Self::ContinueRoom(earlier) => {
-                let room = continue_room(service, principal, earlier).await?;
-                let former = service.addresses.former_members(&room).await?;
+                let (room, former) = continue_room(service, principal, earlier).await?;
                 response.removed = Some(former.iter().map(ToString::to_string).collect());
                 response.room = Some(room.to_string());
             }
@@ -123,14 +122,20 @@ impl Handler for Request {
     }
 }
 
-/// Returns the continuation of a room, which it creates unless it exists.
+/// Returns the continuation of a room and its former members. Creates it unless it exists.
 #[crate::boxed]
-async fn continue_room(service: &Service, principal: &Principal, earlier: RoomId) -> Result<RoomId, Error> {
+async fn continue_room(
+    service: &Service,
+    principal: &Principal,
+    earlier: RoomId,
+) -> Result<(RoomId, Vec<AccountId>), Error> {
     let (room, _) = service
         .addresses
         .continuation(&principal.account, &earlier)
         .await?;
-    if service.runtime.databases.room(&room).await?.is_none() {
+    let existing = service.runtime.databases.room(&room);
+    let (existing, former) = try_join(existing, service.addresses.former_members(&room)).await?;
+    if existing.is_none() {
         let create = Command::CreateRoom {
             topic: String::new(),
             private: true,
@@ -138,7 +143,7 @@ async fn continue_room(service: &Service, principal: &Principal, earlier: RoomId
         };
         service.send_path.submit(principal, create).await?;
     }
-    Ok(room)
+    Ok((room, former))
 }
 
 fn require_network(service: &Service, _: &Principal) -> Result<(), Error> {

@@ -6,10 +6,12 @@
 
 use super::Addresses;
 use crate::error::Error;
+use futures::future::try_join;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::{Refusal, Relation, Room, RoomProfile, Standing};
 use tim_core::id::{AccountId, RoomId};
+use tim_core::placement::room_conversation;
 use tim_federation::{Address, RoomName};
 use tim_store::Listed;
 
@@ -26,15 +28,16 @@ impl Addresses {
                 a local room is handed over instead";
             return Err(Error::Invalid(detail.to_owned()));
         };
-        let databases = &self.runtime.databases;
-        let latest = self.latest_room(member, name, None).await?;
+        let listed = self.rooms_with_suffix(member, name).await?;
+        let asked = listed.iter().map(|id| (room_conversation(id), member.clone()));
+        let standings = self.runtime.databases.standings_of(asked.collect());
+        let (latest, standings) = try_join(self.latest_room(&listed), standings).await?;
+        let is_member = |room: &RoomId| {
+            let mut all = listed.iter().zip(&standings);
+            all.any(|(id, standing)| id == room && standing.is_member())
+        };
+        let latest = latest.filter(|latest| is_member(room) && is_member(&latest.id));
         let latest = latest.ok_or(Refusal::NotAMember)?;
-        for each in [room, &latest.id] {
-            let row = databases.room_member(each, member).await?;
-            if !row.is_some_and(|row| row.standing.is_member()) {
-                return Err(Refusal::NotAMember.into());
-            }
-        }
         let continuation = if latest.id == *room {
             RoomName { founder, ..name }.id()
         } else {
@@ -82,29 +85,24 @@ impl Addresses {
             return Ok(false);
         }
         // A lying founder can record anyone as a member. Only the member's list shows consent.
-        let latest = self.latest_room(&member, room, Some(&room.id())).await?;
+        let mut listed = self.rooms_with_suffix(&member, room).await?;
+        listed.retain(|id| *id != room.id());
+        let latest = self.latest_room(&listed).await?;
         let Some(earlier) = latest.filter(|latest| founders_rooms.contains(&latest.id)) else {
             return Ok(false);
         };
         let databases = &self.runtime.databases;
-        let conversation = tim_core::placement::room_conversation(&earlier.id);
+        let conversation = room_conversation(&earlier.id);
         let asked = vec![(conversation, founder.clone()), (conversation, member.clone())];
         let standings = databases.standings_of(asked).await?;
         let are_members = standings.iter().all(|one| one.is_member());
         Ok(are_members && databases.blockers_of(&founder, &[member]).await?.is_empty())
     }
 
-    /// Returns the most recently created room in an account's list that has the suffix of `name`.
+    /// Returns the most recently created of these rooms.
     #[crate::boxed]
-    async fn latest_room(
-        &self,
-        account: &AccountId,
-        name: RoomName,
-        except: Option<&RoomId>,
-    ) -> Result<Option<Arc<Room>>, Report> {
-        let mut listed = self.rooms_with_suffix(account, name).await?;
-        listed.retain(|id| Some(id) != except);
-        let rooms = self.runtime.databases.rooms(&listed).await?.into_iter().flatten();
+    async fn latest_room(&self, listed: &[RoomId]) -> Result<Option<Arc<Room>>, Report> {
+        let rooms = self.runtime.databases.rooms(listed).await?.into_iter().flatten();
         Ok(rooms
             .filter(|room| !room.cancelled)
             .max_by_key(|room| (room.created_ns, room.id.clone())))
