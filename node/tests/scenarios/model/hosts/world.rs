@@ -28,6 +28,8 @@ pub(super) struct World {
     invitations: Vec<String>,
     room: String,
     model: Model,
+    /// The room's messages that may reach Bob together with his removal, which ends his access to keys.
+    overtaken: usize,
 }
 
 /// Joins, and returns the invitation once the standby is ready.
@@ -107,6 +109,7 @@ impl World {
             invitations,
             room: String::new(),
             model: Model::new(),
+            overtaken: 0,
         };
         Box::pin(world.furnish()).await;
         world
@@ -167,6 +170,10 @@ impl World {
     pub(super) async fn run(&mut self, episode: &Episode) {
         let writer = episode.writer;
         let standby = self.standby;
+        let stranded = &episode.stranded;
+        let removal = stranded.iter().rposition(|write| *write == Write::RemoveBob);
+        let before = stranded[..removal.unwrap_or(0)].iter();
+        self.overtaken += before.filter(|write| **write == Write::Send(Chat::Room)).count();
         match episode.fault {
             Fault::KillHome | Fault::FreezeHome | Fault::LoseEcho => Box::pin(self.lose_home(episode)).await,
             Fault::RestoreHome => {
@@ -344,17 +351,18 @@ impl World {
         self.net.until_synced(ALPHA).await;
         self.net.nothing_owed().await;
         self.compare(0..=BOB).await;
-        for device in &mut self.devices {
+        for (index, device) in self.devices.iter_mut().enumerate() {
             let delivered = device.call(json!(["delivered"])).await;
             let texts = delivered
                 .as_array()
                 .unwrap()
                 .iter()
                 .map(|text| text.as_str().unwrap());
-            let mut seen = BTreeSet::new();
-            let is_right = texts
-                .into_iter()
-                .all(|text| text.starts_with("text") && seen.insert(text));
+            let (readable, unreadable): (Vec<_>, Vec<_>) = texts.partition(|text| text.starts_with("text"));
+            let unreadable_max = if index == BOB { self.overtaken } else { 0 };
+            let is_right = BTreeSet::from_iter(&readable).len() == readable.len()
+                && unreadable.len() <= unreadable_max
+                && unreadable.iter().all(|text| text.contains("member list"));
             assert!(
                 is_right,
                 "{} got a duplicate or an unreadable message: {delivered}",
