@@ -61,8 +61,6 @@ fn every_field_reaches_the_control_api_unless_only_the_page_has_it() {
         "/databases/0/cause/blocksReadiness",
         "/databases/0/cause/place",
         "/drain/phase",
-        "/federation/reachable",
-        "/federation/relay",
         "/federation/rootKey",
         "/federation/signingKey",
         "/homes",

@@ -12,7 +12,7 @@ use std::ops::Range;
 pub(crate) const CLUSTER_SEEDS: &[u64] = &[
     1952, 1641, 55, 545, 314, 1086, 1672, 1847, 962, 1975, 871, 1925, 1711, 1993, 1967, 1964,
 ];
-pub(crate) const ASSIGNED_SEEDS: &[u64] = &[1_000_000];
+pub(crate) const ASSIGNED_SEEDS: &[u64] = &[1_001_381, 1_001_847, 1_001_731, 1_001_963];
 pub(crate) const LINKED_SEEDS: &[u64] = &[1889, 637];
 pub(crate) const CUT_SEEDS: &[u64] = &[1105, 1909, 1717, 1857, 1613];
 

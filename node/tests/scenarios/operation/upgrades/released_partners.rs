@@ -59,7 +59,9 @@ async fn check_first_host(release: &Path) -> String {
     check_devices(&mut owner).await;
     let network = owner.call(request(op::NETWORK)).await.network.unwrap();
     assert_eq!(network.standby.unwrap().id, facts["beta"]);
-    assert_eq!(network.standby_state.as_deref(), Some(standby::ACTIVE));
+    // The standby is not running, so it could not take over.
+    assert_eq!(network.standby_state.as_deref(), Some(standby::COPYING));
+    assert_eq!(network.unreachable, Some(vec![facts["beta"].clone()]));
 
     let mut log_in_address = async |device| {
         let token = owner.call(request(op::ADDRESS_TOKEN)).await.token.unwrap();
