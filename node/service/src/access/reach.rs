@@ -75,6 +75,14 @@ impl AccessControl {
                 operation: Operation::AddFriend,
                 ..
             } => Err(refused("send friend requests")),
+            // An author needs no basis for this, so only here is a stranger hidden.
+            Command::SendDirect {
+                operation: Operation::Revoke(_),
+                ..
+            } => {
+                self.require_known(&from.account, names::of_command(command))
+                    .await
+            }
             // `authorise` checks a direct message.
             Command::SendDirect { .. }
             | Command::Relay {
@@ -127,7 +135,7 @@ impl AccessControl {
     }
 
     /// Only a positive result is cached, because a member's row outlasts its membership.
-    async fn knows_room(&self, viewer: &AccountId, room: RoomId) -> Result<bool, Error> {
+    pub(super) async fn knows_room(&self, viewer: &AccountId, room: RoomId) -> Result<bool, Error> {
         let key = (viewer.clone(), room);
         if self.known_rooms.get(&key).is_some() {
             return Ok(true);

@@ -97,7 +97,9 @@ impl AccessControl {
     /// Returns a room's members to one of them.
     #[crate::boxed]
     pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
-        if !self.exists_for(viewer, &Chat::Room(room.clone())).await? {
+        if !self.exists_for(viewer, &Chat::Room(room.clone())).await?
+            || (self.limits_reach() && !self.knows_room(viewer, room.clone()).await?)
+        {
             return Err(Error::NoSuchRoom(None));
         }
         let count = self.room_of_member(room, viewer).await?.members;
