@@ -10,6 +10,7 @@ use tim_core::id::AccountId;
 use tim_core::proof::Proof;
 use tim_store::SecurityStamp;
 use tim_wire::TimAuth;
+use tim_wire::extension::login;
 use tokio::time::Instant;
 
 /// An authenticated account, with the details that other users see.
@@ -60,4 +61,8 @@ impl Authenticated {
             ..Self::new(verified.account, auth, Proof::Password)
         }
     }
+}
+
+pub(super) fn credential_of(auth: &TimAuth) -> Option<&str> {
+    auth.extend.as_ref()?.get(login::CREDENTIAL).map(String::as_str)
 }

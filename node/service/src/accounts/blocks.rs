@@ -8,6 +8,7 @@
 //! A notification applies only to logins that were in progress when it arrived. Later logins query the
 //! database, which also reflects unblocks that this node has missed.
 
+use super::device_lists::reconfirm_guest;
 use super::endings::log_out_sessions;
 use super::features::replicates;
 use super::{Accounts, contested, records, revocation, stamps};
@@ -86,7 +87,7 @@ pub async fn block(
         let withdrawn = withdrawal::withdraw_all_by(&accounts.runtime, account).await;
         withdrawn.map_err(BlockError::Database)?;
     } else {
-        let queued = accounts.reconfirm_guest(account).await;
+        let queued = reconfirm_guest(&accounts.runtime, account).await;
         queued.map_err(BlockError::Database)?;
     }
     Ok(unreached)

@@ -12,6 +12,7 @@ use tim_core::id::{AccountId, DeviceClass};
 use tim_federation::Address;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::Host;
+use tim_store::hosting_task::Work;
 
 /// A local account, and the address that it owns.
 #[derive(Debug)]
@@ -20,6 +21,18 @@ pub(super) struct Ownership {
     pub(super) address: AccountId,
     /// Whether a second host shares the address's devices.
     pub(super) has_other_host: bool,
+}
+
+/// Tells the standby of an account's address that a ban is lifted.
+#[crate::boxed]
+pub(super) async fn reconfirm_guest(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
+    let ownership = Ownership::find(runtime, account).await?;
+    let shared = ownership.filter(|ownership| ownership.has_other_host);
+    if let Some(address) = shared.and_then(|ownership| Address::of(&ownership.address)) {
+        let task = Work::Sync.of(address);
+        runtime.databases.queue_hosting_task(&task).await?;
+    }
+    Ok(())
 }
 
 impl Ownership {

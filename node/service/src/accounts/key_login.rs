@@ -4,11 +4,10 @@
 //! Only the host that has issued a credential accepts it, and it ends with the address's sessions.
 
 use super::addresses::{OwnerState, owner_state};
-use super::authenticated::Authenticated;
+use super::authenticated::{Authenticated, credential_of};
 use super::device_lists::Ownership;
 use super::features::stores_origins;
 use super::grants::Basis;
-use super::login::credential_of;
 use super::named_devices::LoginDevice;
 use super::records::is_bot;
 use super::requester::Secret;
@@ -19,12 +18,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use tim_catalogue::Report;
 use tim_catalogue::protocol::KEY_LOGIN_REFUSED;
-use tim_core::id::AccountId;
 use tim_core::proof::Proof;
 use tim_federation::Address;
 use tim_node_runtime::databases::token_record::named_device;
 use tim_node_runtime::{Runtime, clock};
-use tim_store::hosting_task::Work;
 use tim_store::{Host, SecurityStamp, attachment};
 use tim_wire::{ErrorCode, TimAuth};
 
@@ -67,18 +64,6 @@ impl Accounts {
         }
         let owner = databases.find_account(owner).await?;
         Ok(owner.is_some_and(|owner| !owner.password_hash.is_empty() && !is_bot(&owner)))
-    }
-
-    /// Tells the standby of an account's address that a ban is lifted.
-    #[crate::boxed]
-    pub(super) async fn reconfirm_guest(&self, account: &AccountId) -> Result<(), Report> {
-        let ownership = Ownership::find(&self.runtime, account).await?;
-        let shared = ownership.filter(|ownership| ownership.has_other_host);
-        if let Some(address) = shared.and_then(|ownership| Address::of(&ownership.address)) {
-            let task = Work::Sync.of(address);
-            self.runtime.databases.queue_hosting_task(&task).await?;
-        }
-        Ok(())
     }
 
     /// Fails if a requester has had too many failed logins.

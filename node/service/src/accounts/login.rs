@@ -1,7 +1,7 @@
 //! Authenticates and admits logins.
 
 use super::addresses::sessions_max;
-use super::authenticated::Authenticated;
+use super::authenticated::{Authenticated, credential_of};
 use super::credentials::{BOT_PREFIX, SIGN_ON_PREFIX};
 use super::derived_access::DerivedLogin;
 use super::grants::Grant;
@@ -122,10 +122,6 @@ pub async fn authenticate(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> 
             .ok_or(Error::WrongPassword)?;
     }
     Ok(principal.account)
-}
-
-pub(super) fn credential_of(auth: &TimAuth) -> Option<&str> {
-    auth.extend.as_ref()?.get(login::CREDENTIAL).map(String::as_str)
 }
 
 /// The rest of a login's `extend` is shown to other accounts.
