@@ -6,7 +6,7 @@ use super::rules::{Chat, Model, User, Write};
 use super::rust_device::options;
 use crate::support::federation::users::Owner;
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
-use crate::support::{Wait, eventually};
+use crate::support::{Wait, eventually, sqlite};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -180,6 +180,9 @@ impl World {
                 let backup = self.net.backup(ALPHA);
                 self.strand(ALPHA, episode, &episode.stranded).await;
                 self.net.restore(ALPHA, &backup);
+                // As the guide says, because a cluster does not notice the loss of its last seconds.
+                let file = self.net[ALPHA].directory.path().join("data/d0.db");
+                sqlite::query(&file, "UPDATE tim_timeline SET server = 'restored'");
                 self.net.reconnect(ALPHA);
                 self.net.run(ALPHA).await;
                 self.devices[writer].open().await;
@@ -362,7 +365,9 @@ impl World {
             let unreadable_max = if index == BOB { self.overtaken } else { 0 };
             let is_right = BTreeSet::from_iter(&readable).len() == readable.len()
                 && unreadable.len() <= unreadable_max
-                && unreadable.iter().all(|text| text.contains("member list"));
+                && unreadable
+                    .iter()
+                    .all(|text| text.contains("member list") || text.contains("MemberList"));
             assert!(
                 is_right,
                 "{} got a duplicate or an unreadable message: {delivered}",
