@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use tim_client::wire::complete::{
     TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant, TimHistoryItem,
     TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits, TimLinkPreview,
-    TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush, TimReaction, TimReceipt,
-    TimRequest, TimResponse, TimSessionName,
+    TimMention, TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush, TimReaction,
+    TimReceipt, TimRequest, TimResponse, TimSessionName,
 };
 use tim_client::wire::extension;
 use tim_client::wire::extension::mailbox::{
@@ -361,6 +361,11 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
         "TimLinkPreview",
         "The room that a link leads to.",
         TimLinkPreview::FIELDS,
+    ),
+    (
+        "TimMention",
+        "A mention that the caller has not seen.",
+        TimMention::FIELDS,
     ),
     ("TimKeyRecord", "An account's public keys.", TimKeyRecord::FIELDS),
     (

@@ -111,6 +111,8 @@ pub enum Feature {
     TimedHolds,
     /// Old entries are packed into blocks.
     PackedHistory,
+    /// Every node indexes mentions, and a conversation can be marked as unread.
+    Reminders,
 }
 
 impl Feature {
@@ -164,7 +166,8 @@ impl Feature {
             | Self::DerivedAccess
             | Self::DeclaredRooms
             | Self::CopiedDeletions
-            | Self::PackedHistory => FeatureLevel(7),
+            | Self::PackedHistory
+            | Self::Reminders => FeatureLevel(7),
         }
     }
 }

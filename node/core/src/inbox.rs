@@ -5,11 +5,13 @@
 //! syncing are therefore the same request, and a conversation that moves between two requests cannot be
 //! skipped.
 
+mod mention;
 mod scan;
 pub mod search;
 mod token;
 mod visibility;
 
+pub use mention::{Mention, Mentioned};
 pub use scan::{LoggedEvent, MAX_UNREAD, Mentions, Scan};
 pub use token::{BadToken, Changes, MAX_CONVERSATIONS, Token};
 pub use visibility::{HistoryRange, Visibility};

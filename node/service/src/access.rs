@@ -113,6 +113,16 @@ impl AccessControl {
         account: &AccountId,
         chat: &Chat,
     ) -> Result<(Visibility, Option<Seq>), Error> {
+        let (visibility, reader) = self.readable_with_rows(account, chat).await?;
+        Ok((visibility, reader.head))
+    }
+
+    /// Like [`Self::readable`], and also returns the rows that it follows from.
+    pub(crate) async fn readable_with_rows(
+        &self,
+        account: &AccountId,
+        chat: &Chat,
+    ) -> Result<(Visibility, tim_store::HistoryReader), Error> {
         if let Chat::Room(room) = chat
             && !self.accounts.align_room(room).await?
         {
@@ -124,14 +134,16 @@ impl AccessControl {
             .databases
             .history_reader(&conversation, account)
             .await?;
-        let entitled = match (chat, reader.room, reader.member) {
-            (Chat::Peer(_), _, member) => Visibility::after(member.map_or(Seq(0), |row| row.windows.floor())),
+        let entitled = match (chat, &reader.room, &reader.member) {
+            (Chat::Peer(_), _, member) => {
+                Visibility::after(member.as_ref().map_or(Seq(0), |row| row.windows.floor()))
+            }
             (_, Some(room), Some(member)) if !room.cancelled && member.standing.is_member() => {
-                Visibility::of(&room, &member)
+                Visibility::of(room, member)
             }
             _ => return Err(Refusal::NotAMember.into()),
         };
-        Ok((entitled.without(reader.state.cleared), reader.head))
+        Ok((entitled.without(reader.state.cleared), reader))
     }
 
     /// Fails like [`Self::readable`], for an operation that reads no entry.

@@ -11,7 +11,7 @@ use tim_core::id::RoomId;
 use tim_peer::federation::REACTION_DATA_BYTES_MAX;
 use tim_wire::TimMessage;
 use tim_wire::extension::message::{
-    ATTACHMENT, CONTENT_WITHHELD, KEY_EPOCH, MENTIONS, REACTION, REACTION_BYTES_MAX, REPLY_TO,
+    ADDED_MENTIONS, ATTACHMENT, CONTENT_WITHHELD, KEY_EPOCH, MENTIONS, REACTION, REACTION_BYTES_MAX, REPLY_TO,
 };
 use tim_wire::structs::operation::NORMAL;
 
@@ -41,7 +41,10 @@ fn check_reserved_keys(message: &TimMessage) -> Result<(), Error> {
         )));
     }
     if let Some(list) = extend.get(MENTIONS).filter(|_| message.od_type == NORMAL) {
-        mentions::validate(list)?;
+        mentions::validate(MENTIONS, list)?;
+    }
+    if let Some(list) = extend.get(ADDED_MENTIONS) {
+        mentions::validate(ADDED_MENTIONS, list)?;
     }
     let is_mid = |text: &str| {
         text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<i64>().is_ok_and(|mid| mid > 0)

@@ -163,10 +163,14 @@ impl Lists {
         Ok(!(pending.is_empty() && loaded.is_empty()))
     }
 
-    /// Returns the most recent conversations that the server can search, each with its key and its newest
+    /// Returns the most recent conversations that the account can read, each with its key and its newest
     /// timestamp.
     #[crate::boxed]
-    pub(crate) async fn searchable(&self, account: &AccountId) -> Result<Vec<(Chat, (Key, i64))>, Error> {
+    pub(crate) async fn searchable(
+        &self,
+        account: &AccountId,
+        with_encrypted: bool,
+    ) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let list = self
             .runtime
             .databases
@@ -179,7 +183,7 @@ impl Lists {
         candidates.retain(|Candidate { summary, .. }| {
             let is_invited =
                 matches!(summary.relationship, Relationship::Room(standing) if standing.is_invited());
-            !summary.is_encrypted && !is_invited
+            (with_encrypted || !summary.is_encrypted) && !is_invited
         });
         candidates.sort_unstable_by_key(|candidate| std::cmp::Reverse(candidate.summary.timestamp_ns));
         let searchable = |Candidate { listed, summary, .. }: Candidate<'_>| {

@@ -1,7 +1,8 @@
-//! Searches an account's messages by reading its history in small slices. [`tim_core::inbox::search`] orders
-//! the matches.
+//! Searches an account's messages for a text or for its mentions, in small slices.
+//! [`tim_core::inbox::search`] orders the matches.
 
 mod limits;
+mod mentions;
 
 use crate::access::AccessControl;
 use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
@@ -17,6 +18,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Refusal;
+use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid, Seq};
 use tim_core::inbox::search::{Cursor, Position, Search as Merge, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
@@ -47,14 +49,27 @@ impl Budget {
     }
 }
 
+/// What a request needs to read a conversation.
+struct Access {
+    visibility: Visibility,
+    /// `None` if it is replicated.
+    head: Option<Seq>,
+    /// The account's last join.
+    joined: Mid,
+}
+
+/// The matches in a slice, newest first, and its last message unless none is older.
+type Slice = (Vec<(Position, TimHistoryItem)>, Option<Position>);
+
 /// One request.
 struct Scanner<'a> {
     search: &'a Search,
     viewer: &'a AccountId,
-    needle: Needle,
+    /// `None` for the mentions of the viewer.
+    needle: Option<&'a Needle>,
     chats: Vec<Chat>,
     /// By index into `chats`.
-    visibilities: HashMap<usize, (Visibility, Option<Seq>)>,
+    visibilities: HashMap<usize, Access>,
     merge: Merge<TimHistoryItem>,
     budget: Budget,
     limit: usize,
@@ -95,6 +110,34 @@ impl Search {
             let problem = format!("text: {} bytes; valid: 1 to {TEXT_BYTES_MAX}", text.len());
             return Err(Error::Invalid(problem));
         }
+        self.find(principal, (chat, Some(text)), token, limit, bytes_max)
+            .await
+    }
+
+    /// Like [`Self::page`], for the messages that mention the account. It includes encrypted conversations.
+    #[crate::boxed]
+    pub async fn mentions(
+        &self,
+        principal: &Principal,
+        chat: Option<Chat>,
+        token: Option<&str>,
+        limit: u32,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        self.access.require_feature(Feature::Reminders)?;
+        self.find(principal, (chat, None), token, limit, bytes_max).await
+    }
+
+    #[crate::boxed]
+    async fn find(
+        &self,
+        principal: &Principal,
+        wanted: (Option<Chat>, Option<&str>),
+        token: Option<&str>,
+        limit: u32,
+        bytes_max: usize,
+    ) -> Result<TimResponse, Error> {
+        let (chat, text) = wanted;
         let viewer = &principal.account;
         let config = &self.runtime.config.search;
         let scope = chat.as_ref().map(|chat| chat.conversation(viewer));
@@ -102,7 +145,7 @@ impl Search {
             viewer.as_bytes(),
             b"|",
             &scope.unwrap_or_default().0,
-            text.as_bytes(),
+            text.unwrap_or_default().as_bytes(),
         ]
         .concat();
         let token = token.unwrap_or_default();
@@ -121,11 +164,16 @@ impl Search {
             messages: config.messages_per_request_max,
             bytes: config.bytes_per_request_max,
         };
-        let (chats, bounds): (Vec<_>, Vec<_>) = self.scope(viewer, chat).await?.into_iter().unzip();
+        let scope = match text {
+            Some(_) => self.scope(viewer, chat, false).await?,
+            None => self.mentioning_chats(viewer, chat).await?,
+        };
+        let (chats, bounds): (Vec<_>, Vec<_>) = scope.into_iter().unzip();
+        let needle = text.map(Needle::new);
         let mut scanner = Scanner {
             search: self,
             viewer,
-            needle: Needle::new(text),
+            needle: needle.as_ref(),
             chats,
             visibilities: HashMap::new(),
             merge: Merge::new(&bounds, cursor.as_ref()),
@@ -155,9 +203,14 @@ impl Search {
     }
 
     /// Returns the conversations to scan, each with its key and an upper bound for its timestamps.
-    async fn scope(&self, viewer: &AccountId, chat: Option<Chat>) -> Result<Vec<(Chat, (Key, i64))>, Error> {
+    async fn scope(
+        &self,
+        viewer: &AccountId,
+        chat: Option<Chat>,
+        with_encrypted: bool,
+    ) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let Some(chat) = chat else {
-            return self.lists.searchable(viewer).await;
+            return self.lists.searchable(viewer, with_encrypted).await;
         };
         let conversation = chat.conversation(viewer);
         let state = self.runtime.databases.conversation_state(&conversation);
@@ -165,7 +218,9 @@ impl Search {
         access?;
         let state = state?;
         let only = (chat, (Key([0; 6]), i64::MAX));
-        Ok(Vec::from_iter((state.key_epoch == 0).then_some(only)))
+        Ok(Vec::from_iter(
+            (with_encrypted || state.key_epoch == 0).then_some(only),
+        ))
     }
 }
 
@@ -222,27 +277,53 @@ impl Scanner<'_> {
 
     /// Scans one slice of a conversation.
     async fn scan(&mut self, index: usize, up_to: Mid) -> Result<(), Error> {
-        let search = self.search;
-        let chat = &self.chats[index];
-        let (visibility, head) = match self.visibilities.remove(&index) {
-            Some(visibility) => visibility,
-            None => match search.access.readable_with_head(self.viewer, chat).await {
+        let chat = self.chats[index].clone();
+        let access = match self.visibilities.remove(&index) {
+            Some(access) => access,
+            None => match self.search.access.readable_with_rows(self.viewer, &chat).await {
                 // The account has left since its list was read.
                 Err(Error::Rule(Refusal::NotAMember)) => {
                     self.merge.scanned(Vec::new(), None);
                     return Ok(());
                 }
-                visibility => visibility?,
+                Err(error) => return Err(error),
+                Ok((visibility, reader)) => Access {
+                    visibility,
+                    head: reader.head,
+                    joined: reader.member.as_ref().map_or(Mid(0), mentions::last_join),
+                },
             },
         };
+        let (matches, last) = match self.needle {
+            Some(needle) => self.scan_text(needle, &chat, &access, up_to).await?,
+            None => self.scan_mentions(&chat, &access, up_to).await?,
+        };
+        self.visibilities.insert(index, access);
+        self.merge.scanned(matches, last);
+        Ok(())
+    }
+
+    async fn scan_text(
+        &mut self,
+        needle: &Needle,
+        chat: &Chat,
+        access: &Access,
+        up_to: Mid,
+    ) -> Result<Slice, Error> {
         let conversation = chat.conversation(self.viewer);
         let range = HistoryRange::up_to(Some(up_to));
-        let databases = &search.runtime.databases;
+        let databases = &self.search.runtime.databases;
         let count = SLICE_MESSAGES.min(self.budget.messages);
-        let shape = PageShape::MESSENGER.up_to(head);
-        let read = databases.annotated_history(&conversation, &visibility, range, count, SLICE_BYTES, shape);
+        let shape = PageShape::MESSENGER.up_to(access.head);
+        let read = databases.annotated_history(
+            &conversation,
+            &access.visibility,
+            range,
+            count,
+            SLICE_BYTES,
+            shape,
+        );
         let AnnotatedPage { messages, is_cut } = read.await?;
-        self.visibilities.insert(index, (visibility, head));
         let sizes = messages
             .iter()
             .map(|(entry, annotated)| entry.body.len() + annotated.bytes());
@@ -261,13 +342,11 @@ impl Scanner<'_> {
             };
             last = Some(position);
             done += 1;
-            let has_text = |item: &TimHistoryItem| self.needle.is_in(&item.message);
+            let has_text = |item: &TimHistoryItem| needle.is_in(&item.message);
             let item = item(entry, annotated, self.viewer);
             matches.extend(item.filter(has_text).map(|item| (position, in_chat(item, chat))));
         }
-        let last = last.filter(|_| is_cut || done < messages.len());
-        self.merge.scanned(matches, last);
-        Ok(())
+        Ok((matches, last.filter(|_| is_cut || done < messages.len())))
     }
 }
 

@@ -5,6 +5,7 @@ use crate::account_index::AccountIndex;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
 use crate::content::edit::merge_stored_edit;
+use crate::content::mentions::mentioned_by;
 use crate::default_rooms::DefaultRooms;
 use crate::events::Events;
 use crate::history::History;
@@ -63,6 +64,7 @@ pub struct Service {
 impl Service {
     pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push, network: Option<Arc<Network>>) -> Self {
         runtime.databases.store().merge_edits_with(merge_stored_edit);
+        runtime.databases.store().find_mentions_with(mentioned_by);
         let tenants = Arc::new(Tenants::new(&runtime));
         let accounts = Arc::new(accounts);
         let access = Arc::new(AccessControl::new(&runtime, &accounts));

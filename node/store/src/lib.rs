@@ -42,8 +42,8 @@ pub use system::{
 };
 pub use tables::{
     account_index, account_row, annotation, attachment, block, budget, cursor, deletion, device, grant, host,
-    hosting_task, ids, live, mailbox, member_state, message, outbox, owed, peer, push, remote_usage, report,
-    room, roster, segment, token,
+    hosting_task, ids, live, mailbox, member_state, mention, message, outbox, owed, peer, push, remote_usage,
+    report, room, roster, segment, token,
 };
 
 pub use maintenance::probe::RareRows;
@@ -56,7 +56,9 @@ pub use operations::account::{
 pub use operations::append::{AppendTime, batch_result};
 pub use operations::erase::{DeletedId, Detached};
 pub use operations::gap::AroundGap;
-pub use operations::history::{AnnotatedPage, HistoryQuery, HistoryReader, PageShape};
+pub use operations::history::{
+    AnnotatedPage, HistoryQuery, HistoryReader, MentionPage, MentionQuery, PageShape,
+};
 pub use operations::inbox::{InboxDetails, InboxKey, InboxList, InboxQuery};
 pub use operations::load::{EntriesAfter, Position, PositionQuery};
 pub use sql::admit::Admitted;

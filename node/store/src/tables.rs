@@ -24,6 +24,7 @@ pub(crate) mod key_epoch;
 pub mod live;
 pub mod mailbox;
 pub mod member_state;
+pub mod mention;
 pub mod message;
 pub mod outbox;
 pub mod owed;

@@ -372,6 +372,7 @@ async fn change(
             muted,
             clear,
             hide,
+            marked_unread: None,
         };
         service.change_conversation(&actor, &chat, change).await?;
         Ok(StatusCode::NO_CONTENT)

@@ -98,6 +98,8 @@ pub struct MemberState {
     pub hidden_ns: i64,
     /// The imported messages that the import has marked as unread.
     pub unread_import: Unread,
+    /// Whether the account has marked the conversation as unread. Reading further ends that.
+    pub marked_unread: Flag,
 }
 
 /// A change that an account requests. `None` keeps the value.
@@ -113,6 +115,8 @@ pub struct MemberStateChange {
     pub clear: Option<Mid>,
     /// See [`MemberState::hidden`]. 0 covers no message.
     pub hide: Option<Mid>,
+    /// See [`MemberState::marked_unread`].
+    pub marked_unread: Option<bool>,
 }
 
 impl MemberState {
@@ -137,6 +141,8 @@ impl MemberState {
             end.map_or(prefix, |end| prefix.merge(Prefix::new(end, arrived)))
         };
         let read = change.read.unwrap_or_default();
+        // A repeated request must not remove a later mark.
+        let unmarks = (self.marked_unread.is_set && read > self.read).then_some(false);
         Self {
             read: self.read.max(read),
             pinned: set(self.pinned, change.pinned),
@@ -146,6 +152,7 @@ impl MemberState {
             hidden: extend(self.hidden, change.hide),
             hidden_ns: self.hidden_ns.max(change.hide.map_or(0, |_| newest_ns)),
             unread_import: self.unread_import,
+            marked_unread: set(self.marked_unread, change.marked_unread.or(unmarks)),
         }
     }
 
@@ -153,7 +160,7 @@ impl MemberState {
     /// sync.
     #[must_use]
     pub fn differs_in_view(&self, other: &Self) -> bool {
-        let flags = |state: &Self| (state.pinned.is_set, state.muted.is_set);
+        let flags = |state: &Self| [state.pinned, state.muted, state.marked_unread].map(|flag| flag.is_set);
         flags(self) != flags(other) || self.view() != other.view()
     }
 
@@ -168,6 +175,9 @@ impl MemberState {
         let first = (self.read, self.pinned, self.muted);
         let seen = Some(self.seen).filter(|seen| *seen != VersionVector::up_to(self.read));
         let encoded = match seen {
+            _ if self.marked_unread != Flag::default() => {
+                postcard::to_stdvec(&(first, seen, self.view(), self.unread_import, self.marked_unread))
+            }
             _ if self.unread_import != Unread::default() => {
                 postcard::to_stdvec(&(first, seen, self.view(), self.unread_import))
             }
@@ -191,6 +201,7 @@ impl MemberState {
             [] => (Self::default().view(), rest),
             _ => postcard::take_from_bytes(rest).ok()?,
         };
+        let (unread_import, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         Some(Self {
             read,
             pinned,
@@ -199,7 +210,8 @@ impl MemberState {
             cleared: Prefix::new(cleared.end, cleared.events),
             hidden: Prefix::new(hidden.end, hidden.events),
             hidden_ns,
-            unread_import: postcard::from_bytes(rest).unwrap_or_default(),
+            unread_import,
+            marked_unread: postcard::from_bytes(rest).unwrap_or_default(),
         })
     }
 
@@ -215,6 +227,7 @@ impl MemberState {
             hidden: self.hidden.merge(other.hidden),
             hidden_ns: self.hidden_ns.max(other.hidden_ns),
             unread_import: self.unread_import.max(other.unread_import),
+            marked_unread: self.marked_unread.max(other.marked_unread),
         }
     }
 }
@@ -242,14 +255,15 @@ mod tests {
 
     fn any_change() -> impl Strategy<Value = (MemberStateChange, i64)> {
         let mids = prop::array::uniform3(prop::option::of(any_mid()));
-        (mids, any::<[Option<bool>; 2]>(), -3..3_i64).prop_map(
-            |([read, clear, hide], [pinned, muted], now_ms)| {
+        (mids, any::<[Option<bool>; 3]>(), -3..3_i64).prop_map(
+            |([read, clear, hide], [pinned, muted, marked_unread], now_ms)| {
                 let change = MemberStateChange {
                     read,
                     pinned,
                     muted,
                     clear,
                     hide,
+                    marked_unread,
                 };
                 (change, now_ms)
             },
@@ -297,6 +311,7 @@ mod tests {
         fn encoding_round_trips_and_begins_with_the_released_fields(state in any_state()) {
             let decoded = MemberState::decode(&state.encode()).unwrap();
             prop_assert_eq!((decoded.view(), decoded.encode()), (state.view(), state.encode()));
+            prop_assert_eq!(decoded.marked_unread, state.marked_unread);
             prop_assert_eq!(postcard::from_bytes(&state.encode()), Ok((state.read, state.pinned, state.muted)));
         }
 
@@ -306,6 +321,8 @@ mod tests {
             prop_assert_eq!(merged.read, before.read.max(change.read.unwrap_or_default()));
             prop_assert_eq!(merged.pinned.is_set, change.pinned.unwrap_or(before.pinned.is_set));
             prop_assert_eq!(merged.muted.is_set, change.muted.unwrap_or(before.muted.is_set));
+            let stays_marked = before.marked_unread.is_set && merged.read == before.read;
+            prop_assert_eq!(merged.marked_unread.is_set, change.marked_unread.unwrap_or(stays_marked));
         }
     }
 }

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::Mention;
 use crate::conversation::import::{Runs, Unread};
 use crate::conversation::{Entry, EventRef, MemberState, QuietRuns, Window, Windows};
 use crate::id::{AccountId, Mid, Seq};
@@ -37,8 +38,8 @@ pub struct Scan {
     /// The runs of imported messages, once the caller has loaded them.
     imported: Option<Runs>,
     has_met_import: bool,
-    /// The newest unread messages, with the sender of each that mentions the viewer.
-    unread: BTreeMap<EventRef, Option<AccountId>>,
+    /// The newest unread messages, and their mentions of the viewer.
+    unread: BTreeMap<EventRef, Option<Mention>>,
     is_mention: Mentions,
     /// Whether a visible message is not among the hidden ones.
     has_unhidden_message: bool,
@@ -152,11 +153,17 @@ impl Scan {
         self.floor
     }
 
+    /// Returns the position up to which everything is read, unless it has arrived late.
+    #[must_use]
+    pub fn read_until(&self) -> Mid {
+        self.joined.max(self.state.read)
+    }
+
     /// Returns the next `(after, until]` of at most `width` positions, or `None` if no older entry matters.
     #[must_use]
     pub fn range(&self, width: u64) -> Option<(Seq, Seq)> {
         let floor = match self.preview {
-            Some(_) => self.floor.max(Seq(self.joined.max(self.state.read).0)),
+            Some(_) => self.floor.max(Seq(self.read_until().0)),
             None => self.floor,
         };
         let newest = match (&self.imported, self.preview) {
@@ -190,15 +197,16 @@ impl Scan {
     fn count(&mut self, entry: &Entry) {
         let mid = entry.mid();
         let id = entry.key;
-        let mentioner = (self.is_mention)(entry, &self.viewer).then(|| entry.sender.clone());
-        self.unread.insert(EventRef { mid, id }, mentioner);
+        let mention = (self.is_mention)(entry, &self.viewer).then(|| Mention::new(entry, mid));
+        self.unread.insert(EventRef { mid, id }, mention);
         if self.unread() > MAX_UNREAD {
             self.unread.pop_first();
         }
     }
 
     /// Returns whether a message is read without having been answered. If so, its ancestors are too.
-    fn is_marked(&self, mid: Mid) -> bool {
+    #[must_use]
+    pub fn is_marked(&self, mid: Mid) -> bool {
         mid <= self.joined || self.state.has_read(mid) || self.state.cleared.contains(mid)
     }
 
@@ -331,11 +339,11 @@ impl Scan {
     /// Returns how many of the counted unread messages mention the viewer.
     #[must_use]
     pub fn mentions(&self) -> u32 {
-        self.mentioners().count() as u32
+        self.unread_mentions().count() as u32
     }
 
-    /// Returns the sender of each of the [`Self::mentions`].
-    pub fn mentioners(&self) -> impl Iterator<Item = &AccountId> {
+    /// Returns each of the [`Self::mentions`].
+    pub fn unread_mentions(&self) -> impl Iterator<Item = &Mention> {
         self.unread.values().flatten()
     }
 

@@ -13,8 +13,8 @@ use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::placement;
 use tim_core::session::{self, Event};
 use tim_store::{
-    Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, PageShape, Position, PositionQuery,
-    Priority, StoreError, annotation, backlog, history, load,
+    Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, MentionPage, MentionQuery, PageShape,
+    Position, PositionQuery, Priority, StoreError, annotation, backlog, history, load, mention,
 };
 
 /// Fetches that run at once per database.
@@ -125,6 +125,10 @@ forward! {
         => history::entry_by_mid, read(&conversation.0);
     pub fn existing_messages(conversation: &ConversationId, visibility: &Visibility, mids: &[Mid])
         -> Vec<Mid> => history::existing_messages, read(&conversation.0);
+    pub fn mentions(conversation: &ConversationId, query: MentionQuery<'_>) -> MentionPage
+        => history::mentions, read(&conversation.0);
+    pub fn have_mentions(conversations: &[ConversationId], account: &AccountId) -> Vec<bool>
+        => mention::is_indexed, each(|conversation| &conversation.0[..]);
 }
 
 impl Databases {

@@ -11,8 +11,8 @@ use std::borrow::Cow;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, CONTENT_WITHHELD, EDIT,
-    ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE, KEY_EPOCH, MENTIONS, REACTION, REPLY_TO,
+    ADDED_MENTIONS, ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, CONTENT_WITHHELD,
+    EDIT, ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE, KEY_EPOCH, MENTIONS, REACTION, REPLY_TO,
     TRUNCATED,
 };
 use tim_wire::structs::message_kind;
@@ -73,7 +73,7 @@ impl Allowed {
     const MESSAGE: Self = Self {
         text: true,
         data: true,
-        extend: Some(|key, _| !SERVER_KEYS.contains(&key)),
+        extend: Some(|key, _| !SERVER_KEYS.contains(&key) && key != ADDED_MENTIONS),
         extra: true,
         numbers: true,
         device: Device::Described,
@@ -85,7 +85,7 @@ impl Allowed {
     const EDIT: Self = Self {
         text: true,
         data: true,
-        extend: Some(|key, _| !key.starts_with(RESERVED_PREFIX)),
+        extend: Some(|key, _| !key.starts_with(RESERVED_PREFIX) || key == ADDED_MENTIONS),
         device: Device::Described,
         ..Self::NOTHING
     };
@@ -177,7 +177,7 @@ pub(crate) fn is_encrypted(message: &TimMessage) -> bool {
 
 fn outlasts_replacement(key: &str, value: &str) -> bool {
     match key {
-        REPLY_TO | MENTIONS | ATTACHMENT => true,
+        REPLY_TO | MENTIONS | ADDED_MENTIONS | ATTACHMENT => true,
         FORWARDED => value == "1",
         _ => SERVER_KEYS.contains(&key),
     }
@@ -239,13 +239,15 @@ pub(crate) fn replaced(ids: &IdScheme, mut original: TimMessage, content: TimMes
     let room = original.room_node().map(Tid::of);
     let target = original.mid.map(|mid| Mid(mid.cast_unsigned()));
     let mut kept = Allowed::REPLACED.select(original, room);
-    if let Some(extend) = &mut kept.extend
-        && let Some(list) = extend.remove(MENTIONS)
-    {
-        let accounts = list.split(',').filter(|id| *id == EVERYONE || ids.is_valid(id));
-        let accounts = accounts.collect::<Vec<_>>().join(",");
-        if !accounts.is_empty() {
-            extend.insert(MENTIONS.to_owned(), accounts);
+    for key in [MENTIONS, ADDED_MENTIONS] {
+        if let Some(extend) = &mut kept.extend
+            && let Some(list) = extend.remove(key)
+        {
+            let accounts = list.split(',').filter(|id| *id == EVERYONE || ids.is_valid(id));
+            let accounts = accounts.collect::<Vec<_>>().join(",");
+            if !accounts.is_empty() {
+                extend.insert(key.to_owned(), accounts);
+            }
         }
     }
     let sender = Allowed::REPLACED.sender(&session);

@@ -4,15 +4,20 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_node_runtime::session::Envelope;
 use tim_wire::TimMessage;
-use tim_wire::extension::message::INCOMPLETE;
+use tim_wire::extension::message::{ADDED_MENTIONS, INCOMPLETE};
 
-/// An edit cannot change the keys of `extend` with this prefix.
+/// An edit cannot change the keys of `extend` with this prefix, except [`ADDED_MENTIONS`].
 pub(crate) const RESERVED_PREFIX: &str = "tim.";
 
 /// Returns a message with the content of its edit, which completes an interrupted stream.
 pub fn merge_edit(mut original: TimMessage, edit: TimMessage) -> TimMessage {
     if let Some(extend) = &mut original.extend {
         extend.remove(INCOMPLETE);
+        extend.remove(ADDED_MENTIONS);
+    }
+    if let Some(added) = edit.extend.as_ref().and_then(|extend| extend.get(ADDED_MENTIONS)) {
+        let extend = original.extend.get_or_insert_default();
+        extend.insert(ADDED_MENTIONS.to_owned(), added.clone());
     }
     with_content(original, edit)
 }

@@ -1,52 +1,52 @@
-//! The accounts that a message mentions, from `extend["tim.mentions"]`.
+//! The accounts that a message mentions in `extend["tim.mentions"]`, and those that an edit adds.
 
 use crate::error::Error;
 use std::collections::BTreeSet;
-use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, MAX_NAME_BYTES};
+use tim_core::conversation::{Entry, EntryKind};
+use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
+use tim_core::inbox::Mentioned;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::session::Envelope;
 use tim_store::InboxDetails;
 use tim_wire::TimMessage;
-use tim_wire::extension::message::{EVERYONE, MENTIONS};
+use tim_wire::extension::message::{ADDED_MENTIONS, EVERYONE, MENTIONS};
 
 /// The most accounts that one message names.
 const ACCOUNTS_MAX: usize = 50;
 
-/// Checks the value that a sender has given. The accounts need not exist.
-pub(crate) fn validate(list: &str) -> Result<(), Error> {
+/// Checks the value that a sender has given to `key`. The accounts need not exist.
+pub(crate) fn validate(key: &str, list: &str) -> Result<(), Error> {
     let is_id = |id: &str| (1..=MAX_NAME_BYTES).contains(&id.len()) && id != EVERYONE;
     if list == EVERYONE || (list.split(',').nth(ACCOUNTS_MAX).is_none() && list.split(',').all(is_id)) {
         return Ok(());
     }
     Err(Error::Invalid(format!(
-        "message.extend: {MENTIONS} must be {EVERYONE}, or 1 to {ACCOUNTS_MAX} account IDs separated by commas"
+        "message.extend: {key} must be {EVERYONE}, or 1 to {ACCOUNTS_MAX} account IDs separated by commas"
     )))
 }
 
-/// The mentions of a stored message.
-#[derive(Debug)]
-pub(crate) struct Mentioned(String);
-
-impl Mentioned {
-    /// Returns `None` for a message without valid mentions. An older node may have stored any value.
-    pub(crate) fn by(entry: &Entry) -> Option<Self> {
-        // A stored body holds its keys verbatim, so most messages need not be decoded.
-        let mut parts = entry.body.windows(MENTIONS.len());
-        parts.find(|part| *part == MENTIONS.as_bytes())?;
-        let message = Envelope::open(&entry.body).ok()?.message().ok()?;
-        let list = message.extend?.remove(MENTIONS)?;
-        validate(&list).ok().map(|()| Self(list))
-    }
-
-    pub(crate) fn includes(&self, account: &AccountId) -> bool {
-        self.0 == EVERYONE || self.0.split(',').any(|id| id == account.as_str())
-    }
+/// Returns the valid mentions of a stored message or edit. An older node may have stored any value.
+pub(crate) fn mentioned_by(entry: &Entry) -> Option<Mentioned> {
+    let key = match entry.kind {
+        EntryKind::Message | EntryKind::RoomMessage => MENTIONS,
+        EntryKind::Edit | EntryKind::RoomEdit => ADDED_MENTIONS,
+        _ => return None,
+    };
+    // A stored body holds its keys verbatim, so most messages need not be decoded.
+    let mut parts = entry.body.windows(key.len());
+    parts.find(|part| part[0] == key.as_bytes()[0] && *part == key.as_bytes())?;
+    let message = Envelope::open(&entry.body).ok()?.message().ok()?;
+    let edited = match key {
+        MENTIONS => None,
+        _ => Some(Mid(message.mid?.cast_unsigned())),
+    };
+    let list = message.extend?.remove(key)?;
+    validate(key, &list).ok().map(|()| Mentioned { list, edited })
 }
 
 /// Returns whether a stored message mentions an account.
 pub(crate) fn is_mention(entry: &Entry, account: &AccountId) -> bool {
-    Mentioned::by(entry).is_some_and(|mentioned| mentioned.includes(account))
+    mentioned_by(entry).is_some_and(|mentioned| mentioned.includes(account))
 }
 
 /// Removes the mentions by accounts that the list's owner has blocked. An outage of a block's database does
@@ -59,7 +59,12 @@ pub(crate) async fn drop_blocked(
 ) {
     let mut senders = BTreeSet::new();
     for details in &*page {
-        senders.extend(details.mentioners.iter().cloned());
+        senders.extend(
+            details
+                .unseen_mentions
+                .iter()
+                .map(|mention| mention.sender.clone()),
+        );
     }
     if senders.is_empty() {
         return;
@@ -67,7 +72,9 @@ pub(crate) async fn drop_blocked(
     let senders = Vec::from_iter(senders);
     let blocked = databases.blocked_by(owner, &senders).await.unwrap_or_default();
     for details in page {
-        details.mentioners.retain(|sender| !blocked.contains(sender));
+        for mentions in [&mut details.unread_mentions, &mut details.unseen_mentions] {
+            mentions.retain(|mention| !blocked.contains(&mention.sender));
+        }
     }
 }
 
@@ -79,7 +86,7 @@ mod tests {
     fn list_is_limited_and_names_whole_ids() {
         let ids = |count: usize, bytes: usize| vec!["x".repeat(bytes); count].join(",");
         for list in ["*", "a", "a,b", &ids(ACCOUNTS_MAX, MAX_NAME_BYTES)] {
-            assert_eq!(validate(list), Ok(()));
+            assert_eq!(validate(MENTIONS, list), Ok(()));
         }
         for list in [
             "",
@@ -88,10 +95,16 @@ mod tests {
             &ids(ACCOUNTS_MAX + 1, 1),
             &ids(1, MAX_NAME_BYTES + 1),
         ] {
-            assert!(validate(list).is_err(), "{list}");
+            assert!(validate(MENTIONS, list).is_err(), "{list}");
         }
         let bob = AccountId::new("bob").unwrap();
-        let includes = |list: &str| Mentioned(list.to_owned()).includes(&bob);
+        let includes = |list: &str| {
+            Mentioned {
+                list: list.to_owned(),
+                edited: None,
+            }
+            .includes(&bob)
+        };
         assert_eq!(["*", "al,bob", "bobby,bo"].map(includes), [true, true, false]);
     }
 }

@@ -72,7 +72,10 @@ impl Page {
             .map(|one| one.encode_payload(Encoding::Json));
         let bytes = self.bytes + TOKEN_ENTRY_BYTES + json.map_or(0, |json| json.len() + 1);
         if bytes > self.bytes_max {
-            return false;
+            // Mentions must not keep a conversation out of a client's small frames.
+            return self.conversations.is_empty()
+                && conversation.as_mut().is_some_and(halve_mentions)
+                && self.add(item, conversation);
         }
         self.bytes = bytes;
         self.has_progress = true;
@@ -102,6 +105,16 @@ impl Page {
     }
 }
 
+/// Keeps the older half of the unseen mentions. Returns `false` if there are none.
+fn halve_mentions(conversation: &mut TimConversation) -> bool {
+    let Some(mut mentions) = conversation.unseen_mentions.take() else {
+        return false;
+    };
+    mentions.truncate(mentions.len() / 2);
+    conversation.unseen_mentions = Some(mentions).filter(|mentions| !mentions.is_empty());
+    true
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,6 +132,7 @@ mod tests {
             topic: Some("\u{1}".repeat(4)),
             preview: Some(tim_wire::TimMessage::default()),
             revision: Some("0123456789abcdef".to_owned()),
+            unseen_mentions: Some(vec![tim_wire::complete::TimMention::default(); 100]),
             ..TimConversation::default()
         };
         let mut token = None::<String>;

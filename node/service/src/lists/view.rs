@@ -4,10 +4,10 @@ use super::Candidate;
 use crate::tim::stored_message;
 use tim_core::conversation::{Entry, Rank};
 use tim_core::id::Mid;
-use tim_core::inbox::Contact;
+use tim_core::inbox::{Contact, MAX_UNREAD, Mention};
 use tim_store::{InboxDetails, Listed};
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimConversation, contact, message};
+use tim_wire::complete::{TimConversation, TimMention, contact, message};
 
 /// Maximum length of a preview's text, of its `extend` values, and of a topic.
 const TEXT_BYTES_MAX: usize = 256;
@@ -39,6 +39,16 @@ fn shortened(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
 }
 
+/// Keeps the newest, as the unread count does.
+fn unseen(mentions: &[Mention]) -> Option<Vec<TimMention>> {
+    let newest = &mentions[mentions.len().saturating_sub(MAX_UNREAD as usize)..];
+    let converted = newest.iter().map(|mention| TimMention {
+        mid: mention.mid.0.cast_signed(),
+        read_mid: mention.position.0.cast_signed(),
+    });
+    (!newest.is_empty()).then(|| converted.collect())
+}
+
 /// Returns the conversation without its key, or `None` if it is not listed.
 pub(super) fn conversation(
     candidate: &Candidate<'_>,
@@ -53,9 +63,11 @@ pub(super) fn conversation(
         timestamp: details.timestamp_ns,
         preview: details.preview.map(|preview| preview.content),
         unread: details.unread.cast_signed(),
-        mentions: i32::try_from(details.mentioners.len())
+        mentions: i32::try_from(details.unread_mentions.len())
             .ok()
             .filter(|count| *count > 0),
+        unseen_mentions: unseen(&details.unseen_mentions),
+        marked_unread: details.own.marked_unread.is_set.then_some(true),
         read_mid: position(details.own_read),
         cleared_mid: position(details.own.cleared.end()),
         pinned: details.own.pinned.is_set,

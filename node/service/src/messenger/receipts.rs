@@ -30,11 +30,7 @@ pub(super) enum Request {
         token: Option<String>,
         limit: u32,
     },
-    Preferences {
-        chat: Chat,
-        pinned: Option<bool>,
-        muted: Option<bool>,
-    },
+    Preferences(Chat, MemberStateChange),
     Hide(Chat, Option<Mid>),
     Clear(Chat, Mid),
 }
@@ -50,10 +46,13 @@ impl Handler for Request {
             Ok(Self::Receipts { chat, token, limit })
         }),
         declare(op::PREFERENCES, Exclusive, NoBots, NoFetch, NotAMember).decode(|fields| {
-            let chat = fields.chat()?;
-            let pinned = fields.pinned;
-            let muted = fields.muted;
-            Ok(Self::Preferences { chat, pinned, muted })
+            let change = MemberStateChange {
+                pinned: fields.pinned,
+                muted: fields.muted,
+                marked_unread: fields.marked_unread,
+                ..MemberStateChange::default()
+            };
+            Ok(Self::Preferences(fields.chat()?, change))
         }),
         declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember)
             .decode(|fields| Ok(Self::Hide(fields.chat()?, fields.optional_mid()?))),
@@ -69,9 +68,7 @@ impl Handler for Request {
                 let limit = limit.min(fitting.try_into().unwrap_or(u32::MAX));
                 return service.receipts(principal, &chat, token.as_deref(), limit).await;
             }
-            Self::Preferences { chat, pinned, muted } => {
-                service.set_preferences(principal, &chat, pinned, muted).await?;
-            }
+            Self::Preferences(chat, change) => service.set_preferences(principal, &chat, change).await?,
             Self::Hide(chat, mid) => service.hide(principal, &chat, mid).await?,
             Self::Clear(chat, mid) => service.clear_history(principal, &chat, mid).await?,
         }
@@ -96,7 +93,11 @@ impl Service {
         };
         let (changes, changed) =
             futures::future::join(changes, self.change_member_state(principal, chat, change)).await;
-        if let (_, Some(position)) = changed? {
+        let (is_unmarked, receipt) = changed?;
+        if is_unmarked {
+            self.events.notify_own_change(&principal.account, chat);
+        }
+        if let Some(position) = receipt {
             self.events
                 .notify_read(changes, &principal.account, chat, position)
                 .await;
@@ -104,25 +105,22 @@ impl Service {
         Ok(())
     }
 
-    /// Sets the given preferences and keeps the other.
+    /// Sets the given preferences and keeps the others.
     #[crate::boxed]
-    pub async fn set_preferences(
+    async fn set_preferences(
         &self,
         principal: &Principal,
         chat: &Chat,
-        pinned: Option<bool>,
-        muted: Option<bool>,
+        change: MemberStateChange,
     ) -> Result<(), Error> {
-        if pinned.is_none() && muted.is_none() {
+        if change == MemberStateChange::default() {
             return Err(Error::Invalid(
-                "pinned: missing; set pinned, muted or both".to_owned(),
+                "pinned: missing; set pinned, muted or markedUnread".to_owned(),
             ));
         }
-        let change = MemberStateChange {
-            pinned,
-            muted,
-            ..MemberStateChange::default()
-        };
+        if change.marked_unread.is_some() {
+            self.access.require_feature(Feature::Reminders)?;
+        }
         self.change_view(principal, chat, change).await
     }
 

@@ -2,13 +2,13 @@
 //! history.
 
 use super::positions::{self, Positions, member};
-use crate::content::mentions::Mentioned;
+use crate::content::mentions::mentioned_by;
 use std::collections::btree_map::Entry as Slot;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use tim_catalogue::Report;
 use tim_core::conversation::{MemberState, Window, Windows};
 use tim_core::id::{AccountId, ConversationId, Mid, Seq};
-use tim_core::inbox::{HistoryRange, Visibility};
+use tim_core::inbox::{HistoryRange, Mentioned, Visibility};
 use tim_core::push::{MessageRef, Notice};
 use tim_node_runtime::Runtime;
 use tim_store::push::DeviceId;
@@ -192,7 +192,7 @@ async fn messages_in(
             messages.push(Message {
                 seq: entry.seq,
                 mid: entry.mid(),
-                mentioned: Mentioned::by(&entry),
+                mentioned: mentioned_by(&entry),
                 sender: entry.sender,
             });
         }

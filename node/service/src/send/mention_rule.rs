@@ -12,15 +12,17 @@ use tim_catalogue::protocol::MENTION_RESTRICTED;
 use tim_core::conversation::{Rank, Room, RoomChange, RoomOperation};
 use tim_core::id::{AccountId, RoomId};
 use tim_wire::ErrorCode;
-use tim_wire::extension::message::{EVERYONE, MENTIONS};
+use tim_wire::extension::message::{ADDED_MENTIONS, EVERYONE, MENTIONS};
 use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
 
 type Keys = BTreeMap<String, String>;
 
-/// Whether a message with this `extend` needs [`SendPath::check_mention_rule`].
+/// Whether a message or an edit with this `extend` needs [`SendPath::check_mention_rule`].
 pub(crate) fn mentions_everyone(extend: Option<&Keys>) -> bool {
-    let list = extend.and_then(|extend| extend.get(MENTIONS));
-    list.is_some_and(|list| list.split(',').any(|id| id == EVERYONE))
+    let mut lists = [MENTIONS, ADDED_MENTIONS]
+        .into_iter()
+        .filter_map(|key| extend?.get(key));
+    lists.any(|list| list.split(',').any(|id| id == EVERYONE))
 }
 
 /// Returns the setting, if `extend` has it.

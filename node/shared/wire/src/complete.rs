@@ -12,7 +12,7 @@ pub use crate::extension::fetch::TimFetch;
 pub use crate::extension::network::{TimNetwork, TimOutbox, TimOutboxEvent};
 pub use crate::extension::request::{TimRequest, report};
 pub use crate::extension::response::{
-    TimConversation, TimEvent, TimIce, TimIceServer, TimInvitation, TimLinkPreview, TimResponse,
+    TimConversation, TimEvent, TimIce, TimIceServer, TimInvitation, TimLinkPreview, TimMention, TimResponse,
 };
 pub use crate::extension::*;
 

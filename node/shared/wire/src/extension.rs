@@ -130,6 +130,9 @@ pub mod message {
     pub const TRUNCATED: &str = "tim.truncated";
     /// Key of `extend`: the IDs of the mentioned accounts separated by commas, or [`EVERYONE`].
     pub const MENTIONS: &str = "tim.mentions";
+    /// Key of an edit's `extend`: the accounts that it mentions besides the message's [`MENTIONS`], in the
+    /// same format. Each edit replaces it.
+    pub const ADDED_MENTIONS: &str = "tim.added_mentions";
     /// The value of [`MENTIONS`] that mentions all members of a room.
     pub const EVERYONE: &str = "*";
     /// Key of `extend`: with the value `1`, the sender has copied this message from another conversation.

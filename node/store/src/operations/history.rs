@@ -6,6 +6,7 @@
 mod annotated;
 mod events;
 mod forward;
+mod mentions;
 mod reader;
 mod search;
 mod walk;
@@ -30,6 +31,8 @@ use walk::Walk;
 
 pub use annotated::{AnnotatedPage, PageShape, annotated_page, existing_messages, messages_by_mid};
 pub(crate) use events::event_page;
+pub(crate) use mentions::mentions_in;
+pub use mentions::{MentionPage, MentionQuery, mentions};
 pub use reader::{HistoryReader, reader};
 
 /// The minimum number of messages in a page, whatever their size. A client requests the page that starts with

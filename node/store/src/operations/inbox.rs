@@ -4,6 +4,7 @@ mod details;
 mod events;
 mod list;
 mod markers;
+mod mentions;
 mod recent;
 mod rows;
 

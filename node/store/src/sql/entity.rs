@@ -320,7 +320,8 @@ entities! {
     }
 
     /// The accounts that each segment of a conversation's log names, for account deletion. A segment is the
-    /// 256 entries up to `last_seq`. An account has another `pseudonym` in each conversation.
+    /// 256 entries up to `last_seq`. An account has another `pseudonym` in each conversation. Under a second
+    /// pseudonym, a row says that the single entry `last_seq` mentions the account.
     SegmentAccount, segment_account, SEGMENT_ACCOUNT = "tim_segment_account" {
         key: { slot: RowSlot, conversation: KeyedId, pseudonym: KeyedId, last_seq: i64 },
         columns: {},

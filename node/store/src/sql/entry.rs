@@ -15,7 +15,7 @@ use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::log::BlockEntry;
 use crate::sql::seal::{MAX_SEALED_BYTES, Place};
-use crate::sql::store::{Database, MergeEdit, Store};
+use crate::sql::store::{Database, FindMentions, MergeEdit, Store};
 
 /// The most bytes that are encrypted with a body: the sender, its device class, the client ID and the content
 /// hash.
@@ -144,6 +144,11 @@ impl Store {
     pub fn merge_edits_with(&self, merge: MergeEdit) {
         self.shared.merge_edit.get_or_init(|| merge);
     }
+
+    /// Makes commits index the mentions that `find` returns.
+    pub fn find_mentions_with(&self, find: FindMentions) {
+        self.shared.find_mentions.get_or_init(|| find);
+    }
 }
 
 impl Database {
@@ -250,6 +255,12 @@ impl Database {
     ) -> Result<(KnownEntry, Entry), StoreError> {
         let opened = self.open_entry(conversation, stored)?;
         Ok((KnownEntry::of(&opened.entry, opened.content_hash), opened.entry))
+    }
+
+    /// Returns the accounts that a message or an edit mentions. Imported messages mention none.
+    pub(crate) fn mentioned(&self, entry: &Entry) -> Option<tim_core::inbox::Mentioned> {
+        let find = self.inner.shared.find_mentions.get();
+        find.filter(|_| !entry.is_imported())?(entry)
     }
 
     /// Returns a message with the content of its edit, if the two can be merged.

@@ -299,6 +299,11 @@ impl StorageKeys {
         self.keyed(b"pseudonym", &[conversation, account.as_bytes()])
     }
 
+    /// The name under which those rows list the mentions of an account ID, or of everyone.
+    pub(crate) fn mentioned(&self, conversation: &RowKey, name: &str) -> RowKey {
+        self.keyed(b"mentioned", &[conversation, name.as_bytes()])
+    }
+
     /// The key of a background job, or of its item.
     pub(crate) fn job(&self, parts: &[&[u8]]) -> RowKey {
         self.keyed(b"job", parts)

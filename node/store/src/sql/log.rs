@@ -21,6 +21,7 @@ use tim_core::id::Seq;
 use crate::sql::admit::ConversationKey;
 use crate::sql::schema::LANE;
 
+pub(crate) use block::unpacked;
 pub(crate) use change::{
     Form, Replacement, Rewritable, delete_through, replace, rewritable_at, rewritable_within,
 };

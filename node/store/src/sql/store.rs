@@ -69,6 +69,7 @@ pub(crate) struct Shared {
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
     pub(crate) federation: OnceLock<Arc<Identity>>,
     pub(crate) merge_edit: OnceLock<MergeEdit>,
+    pub(crate) find_mentions: OnceLock<FindMentions>,
     pub(crate) observer: OnceLock<Arc<dyn ConnectionObserver>>,
     pub(crate) protections: OnceLock<Protections>,
 }
@@ -79,6 +80,9 @@ pub type Protections = Box<dyn Fn(&BTreeSet<u16>) -> Result<BTreeSet<u16>, Strin
 
 /// Takes the bodies of a message and of its edit, and returns the message's new body.
 pub(crate) type MergeEdit = fn(&bytes::Bytes, &bytes::Bytes) -> Option<bytes::Bytes>;
+
+/// Returns the accounts that a message or an edit mentions.
+pub(crate) type FindMentions = fn(&tim_core::conversation::Entry) -> Option<tim_core::inbox::Mentioned>;
 
 /// One database. Cloning is cheap.
 ///
@@ -196,6 +200,7 @@ impl Store {
             topology: RwLock::default(),
             federation: OnceLock::new(),
             merge_edit: OnceLock::new(),
+            find_mentions: OnceLock::new(),
             observer: OnceLock::new(),
             protections: OnceLock::new(),
         };

@@ -5,6 +5,7 @@ use tim_core::border::sweep::{BucketHashes, Digest, Kind, unmatched};
 use tim_core::conversation::{ConversationBatch, Entry, Operation, RoomOperation, SentMessages};
 use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq, Slot};
+use tim_core::inbox::{Mentioned, Visibility};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
 use tim_core::placement::{self, SLOT_COUNT};
 use tim_store::owed::Subject;
@@ -599,6 +600,15 @@ async fn packed_history_is_copied_and_replicated_clusters_pack_nothing(engine: E
     let source = Site::new(engine, 1).await;
     let target = Site::new(engine, 2).await;
     source.store.features().raise(Feature::PackedHistory.level());
+    for site in [&source, &target] {
+        site.store.find_mentions_with(|entry| {
+            let list = Mentioned::EVERYONE.to_owned();
+            entry
+                .kind
+                .is_message()
+                .then_some(Mentioned { list, edited: None })
+        });
+    }
     let pairs = [Pair::new("alice", "bob"), Pair::new("alice", "carol")];
     for (pair, count) in pairs.iter().zip([10, 1_100]) {
         pair.befriend(&source.database).await;
@@ -613,5 +623,20 @@ async fn packed_history_is_copied_and_replicated_clusters_pack_nothing(engine: E
     Join::resume(&source, &target).await.finish().await;
     for pair in &pairs {
         assert!(target.entries(pair.id).await == source.entries(pair.id).await);
+        // The first conversation ends in a block, and the second in rows. The copy has its own index.
+        let query = tim_store::MentionQuery {
+            account: &account("reader"),
+            visibility: &Visibility::all(),
+            is_replicated: false,
+            after: Mid(0),
+            up_to: Mid::MAX,
+            limit: 10,
+        };
+        let mut pages = Vec::new();
+        for site in [&source, &target] {
+            let page = tim_store::history::mentions(&site.database, EPOCH, &pair.id, query);
+            pages.push(page.await.unwrap().mentions);
+        }
+        assert_eq!((pages[0].len(), &pages[0]), (10, &pages[1]));
     }
 }

@@ -22,7 +22,7 @@ pub(crate) fn has_file(marker: Marker, within: Option<RoomNumber>) -> bool {
     marker.is_multiple_of(3) && within.is_none()
 }
 
-/// Returns the users that a message mentions.
+/// Returns the users that a message or an edit mentions.
 pub(crate) fn mentioned(marker: Marker) -> Vec<User> {
     match marker % 8 {
         1 => Vec::from_iter(0..USERS),
@@ -184,6 +184,7 @@ impl Action {
                 | Request::Pin(target, _)
                 | Request::MarkRead(target)
                 | Request::MuteChat(target, _)
+                | Request::MarkUnread(target)
                 | Request::Clear(target)
                 | Request::Download(target)
                 | Request::Report(target)
@@ -249,6 +250,8 @@ pub(crate) enum Request {
     MarkRead(Marker),
     /// Sets the user's preference `muted` for the conversation of a message.
     MuteChat(Marker, bool),
+    /// Marks the conversation of a message as unread.
+    MarkUnread(Marker),
     Download(Marker),
     /// Clears a conversation's history up to a message.
     Clear(Marker),
@@ -258,6 +261,8 @@ pub(crate) enum Request {
     Newer(Chat, Marker),
     /// Pages through the matches in one conversation or in all.
     Search(Option<Chat>),
+    /// Pages through the user's mentions.
+    Mentions,
     Pins(Chat),
     Report(Marker),
     /// Reports the peer or the room.

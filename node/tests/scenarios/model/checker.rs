@@ -131,7 +131,7 @@ impl<'a> Checker<'a> {
                 Device::Modern => {
                     reads.extend(read.iter().copied().map(Request::Receipts));
                     reads.extend(pinned.iter().copied().map(Request::Pins));
-                    reads.extend([Request::List, Request::Search(None)]);
+                    reads.extend([Request::List, Request::Search(None), Request::Mentions]);
                 }
             }
             self.steps(
@@ -475,11 +475,15 @@ impl<'a> Checker<'a> {
 
 /// Whether an action changes state that is replicated apart from a conversation's events.
 fn changes_an_account(action: Action) -> bool {
-    use Request::{Clear, Forget, Hide, MarkRead, MuteChat};
+    use Request::{Clear, Forget, Hide, MarkRead, MarkUnread, MuteChat};
     matches!(
         action,
         Action::Remember(_)
-            | Action::As(_, _, MarkRead(_) | MuteChat(..) | Clear(_) | Hide(_) | Forget)
+            | Action::As(
+                _,
+                _,
+                MarkRead(_) | MarkUnread(_) | MuteChat(..) | Clear(_) | Hide(_) | Forget
+            )
             | Action::Api(
                 _,
                 Call::IssueBot(_) | Call::RemoveBot(_) | Call::LogOut(_) | Call::ResetPassword(_)

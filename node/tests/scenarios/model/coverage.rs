@@ -88,7 +88,7 @@ fn default_seeds_cover_every_action_both_ways() {
         Join Add Accept Decline Invitations CreateLink RevokeLinks Follow Reject Remove Ban Leave BlockRoom Dissolve Mute Configure Announcement \
         SetManager Transfer Describe Holder Greet Post Repost Pipe AddMember AcceptFor Link HandOver Silence Set ReadMessages SearchFor \
         IssueBot RemoveBot LogOut ResetPassword DeleteMessage DeleteRoom DeleteAccount";
-    let allowed = &wanted(actions, true) | &wanted("Abandon Forget Export Unreact", true);
+    let allowed = &wanted(actions, true) | &wanted("Abandon Forget Export Unreact MarkUnread", true);
     require(
         CLUSTER_SEEDS,
         CANDIDATES,

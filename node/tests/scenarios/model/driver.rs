@@ -16,7 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tim_wire::complete::{TimEvent, TimRequest, TimResponse, event, login};
 use tim_wire::extension;
-use tim_wire::extension::message::{ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH, MENTIONS, REACTION};
+use tim_wire::extension::message::{
+    ADDED_MENTIONS, ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH, MENTIONS, REACTION,
+};
 use tim_wire::structs::{business, operation};
 use tim_wire::{
     Command, Encoding, ServerFrame, TimAck, TimAuth, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct,
@@ -394,7 +396,9 @@ impl<'a> Driver<'a> {
             let mut page = client.try_call(request.clone()).await;
             items.extend(page.messages.take().into_iter().flatten());
             match given {
-                Request::Search(_) if page.more == Some(true) => request.token = page.token,
+                Request::Search(_) | Request::Mentions if page.more == Some(true) => {
+                    request.token = page.token
+                }
                 Request::Newer(..) if page.more == Some(true) => {
                     request.after = items.last().unwrap().message.mid
                 }
@@ -431,6 +435,7 @@ async fn encrypt(client: &mut Raw, message: &mut TimMessage) {
     let extend = message.extend.get_or_insert_default();
     extend.extend(epoch.map(|epoch| (KEY_EPOCH.to_owned(), epoch)));
     extend.remove(MENTIONS);
+    extend.remove(ADDED_MENTIONS);
     message.data_binary = message
         .data_string
         .replace(ENCRYPTED_PLACEHOLDER.to_owned())

@@ -9,7 +9,7 @@ use crate::model::state::Model;
 use crate::support::messenger::{in_room, request, with_peer};
 use std::collections::BTreeMap;
 use tim_wire::complete::TimRequest;
-use tim_wire::extension::message::{EDIT, EVERYONE, MENTIONS, REACTION, REPLY_TO};
+use tim_wire::extension::message::{ADDED_MENTIONS, EDIT, EVERYONE, MENTIONS, REACTION, REPLY_TO};
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean};
 
@@ -51,16 +51,22 @@ impl Driver<'_> {
         let quote = model
             .quoted(marker, chat)
             .map(|quoted| (REPLY_TO.to_owned(), self.mids[&quoted].to_string()));
-        let accounts = Vec::from_iter(mentioned(id).into_iter().map(|user| self.accounts[user].as_str()));
-        let mentions = match accounts.len() {
-            0 => None,
-            USERS => Some(EVERYONE.to_owned()),
-            _ => Some(accounts.join(",")),
+        quote.into_iter().chain(self.mentions(MENTIONS, id)).collect()
+    }
+
+    /// Returns the entry of `extend` with the users that a step mentions.
+    fn mentions(&self, key: &str, marker: Marker) -> Option<(String, String)> {
+        let accounts = Vec::from_iter(
+            mentioned(marker)
+                .into_iter()
+                .map(|user| self.accounts[user].as_str()),
+        );
+        let value = match accounts.len() {
+            0 => return None,
+            USERS => EVERYONE.to_owned(),
+            _ => accounts.join(","),
         };
-        quote
-            .into_iter()
-            .chain(mentions.map(|value| (MENTIONS.to_owned(), value)))
-            .collect()
+        Some((key.to_owned(), value))
     }
 
     /// Returns the request that precedes a step's [`frame`](Self::frame).
@@ -124,6 +130,8 @@ impl Driver<'_> {
             let (chat, within) = model.sent[&target];
             let mut message = message(od_type, (chat, within.filter(|_| od_type != operation::BURN)));
             message.mid = Some(self.mids[&target]);
+            let added = self.mentions(ADDED_MENTIONS, marker).filter(|_| od_type == EDIT);
+            message.extend = added.map(|entry| [entry].into());
             Frame::Message(command, message)
         };
         let send = |chat, within| {
@@ -190,7 +198,9 @@ impl Driver<'_> {
             Request::RemoveReaction(target, _) => at("removeReaction", target),
             Request::Pin(target, _) => at("pinMessage", target),
             Request::MarkRead(target) => at("read", target),
-            Request::MuteChat(target, _) => in_chat("preferences", model.sent[&target].0),
+            Request::MuteChat(target, _) | Request::MarkUnread(target) => {
+                in_chat("preferences", model.sent[&target].0)
+            }
             Request::Clear(target) => at("clearHistory", target),
             Request::Hide(chat) => in_chat("hide", chat),
             Request::Download(target) => at("download", target),
@@ -206,6 +216,7 @@ impl Driver<'_> {
             Request::Find(_) => request("findAccount"),
             Request::Forget => request("removeDevice"),
             Request::List => request("conversations"),
+            Request::Mentions => request("mentions"),
             _ => unreachable!("{given:?} has another command"),
         };
         match given {
@@ -213,6 +224,8 @@ impl Driver<'_> {
             Request::RemoveReaction(_, author) => request.account = Some(self.accounts[author].clone()),
             Request::Pin(_, on) => request.pinned = Some(on),
             Request::MuteChat(_, on) => request.muted = Some(on),
+            Request::MarkUnread(_) => request.marked_unread = Some(true),
+            Request::Mentions => request.limit = Some(PAGE),
             Request::History(_) => request.limit = Some(100),
             Request::Newer(chat, after) => {
                 let mid = model.quoted(after + 1, chat).map_or(0, |last| self.mids[&last]);

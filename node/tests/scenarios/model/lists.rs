@@ -7,7 +7,7 @@ use crate::model::driver::Driver;
 use crate::model::reads::marker_of;
 use crate::model::state::Listing;
 use crate::support::caches::SyncedList;
-use tim_wire::complete::{TimConversation, TimResponse};
+use tim_wire::complete::{TimConversation, TimMention, TimResponse};
 
 /// Returns the device that syncs a user's list between steps. Each node has half of them.
 pub(crate) fn syncing_device(user: User) -> Device {
@@ -48,6 +48,7 @@ impl Checker<'_> {
         loaded.apply(response);
         let mut synced = self.sync_list(caller).await;
         self.refresh_mentions(caller.0, &mut synced);
+        self.refresh_mentions(caller.0, &mut loaded.conversations);
         check!(
             synced == loaded.conversations,
             "synced list",
@@ -76,17 +77,24 @@ impl Checker<'_> {
         Ok(())
     }
 
-    /// A block changes no room, so a synced copy keeps its count of mentions until the room's next change.
+    /// A block changes no room, so a synced copy keeps its mentions until the room's next change.
     fn refresh_mentions(&self, user: User, copy: &mut [TimConversation]) {
         let is_stale = |item: &&mut TimConversation| {
             item.room.is_some() && item.invited.is_none() && self.blockers.contains(&user)
         };
         for item in copy.iter_mut().filter(is_stale) {
-            let (_, mentions) = self
-                .model
-                .unread(user, self.driver.chat(user, None, item.room.as_deref()));
+            let chat = self.driver.chat(user, None, item.room.as_deref());
+            let unseen = self.unseen_mids(user, chat).into_iter();
+            let unseen = Vec::from_iter(unseen.map(|mid| TimMention { mid, read_mid: mid }));
+            item.unseen_mentions = Some(unseen).filter(|unseen| !unseen.is_empty());
+            let (_, mentions) = self.model.unread(user, chat);
             item.mentions = (mentions > 0).then_some(mentions as i32);
         }
+    }
+
+    fn unseen_mids(&self, user: User, chat: Chat) -> Vec<i64> {
+        let unseen = self.model.unseen_mentions(user, chat).into_iter();
+        unseen.map(|message| self.driver.mids[&message]).collect()
     }
 
     /// Syncs an online device's copy, and returns it.
@@ -146,6 +154,20 @@ impl Checker<'_> {
                 found == expected,
                 "conversation list",
                 "{chat:?} is {found:?} instead of {expected:?}"
+            );
+            let unseen = item.unseen_mentions.iter().flatten();
+            let found = (
+                Vec::from_iter(unseen.map(|one| one.mid)),
+                item.marked_unread.is_some(),
+            );
+            let expected = (
+                self.unseen_mids(user, chat),
+                self.model.marked_unread.contains(&(user, chat)),
+            );
+            check!(
+                found == expected,
+                "unseen mentions and the unread mark",
+                "{chat:?} has {found:?} instead of {expected:?}"
             );
         }
         Ok(())

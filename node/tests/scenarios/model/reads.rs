@@ -238,6 +238,10 @@ impl Checker<'_> {
                 items,
                 history(chat).filter(|one| self.model.pins.contains(&one.id)),
             ),
+            Request::Mentions => {
+                let mentions = self.model.mentions(user).into_iter();
+                self.check_messages(user, items, mentions.map(|(_, message)| message))
+            }
             Request::Search(chat) => {
                 let matches = |one: &&Message| text(one.text).contains(&needle(marker).to_lowercase());
                 let expected = Vec::from_iter(self.model.history(user, chat).filter(matches));

@@ -171,9 +171,10 @@ impl Model {
                 self.may_erase(user, request, target)?;
                 self.erase(|marker, _| marker == target);
             }
-            Request::MarkRead(target) | Request::MuteChat(target, _) | Request::Clear(target) => {
-                self.set_own_state(user, request, target)?
-            }
+            Request::MarkRead(target)
+            | Request::MarkUnread(target)
+            | Request::MuteChat(target, _)
+            | Request::Clear(target) => self.set_own_state(user, request, target)?,
             Request::Report(target) => self.report(user, target)?,
             Request::ReportChat(chat) => self.report_chat(user, chat)?,
             Request::Hide(chat) => self.hide(marker, user, chat)?,
@@ -183,7 +184,7 @@ impl Model {
             | Request::Search(Some(chat))
             | Request::Pins(chat)
             | Request::Receipts(chat) => self.may_read(user, chat)?,
-            Request::List | Request::Export | Request::Search(None) => {}
+            Request::List | Request::Export | Request::Search(None) | Request::Mentions => {}
             Request::Find(other) => require(!self.deleted.contains(&other))?,
             Request::Forget => only_if(self.revoke_credential(user, false))?,
             Request::In(room, request) => self.in_room(marker, (user, room), request)?,

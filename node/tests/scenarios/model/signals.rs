@@ -163,6 +163,13 @@ impl Expected {
                 let chat = after.sent[&target].0;
                 let read = Signal::Read(chat, user, mids[&after.read[&(user, chat)]]);
                 self.add(after.shares_receipts(user, chat), read, before.read != after.read);
+                if before.marked_unread != after.marked_unread {
+                    self.add([user], Signal::Changed(chat), true);
+                }
+            }
+            Request::MarkUnread(target) => {
+                let changed = Signal::Changed(after.sent[&target].0);
+                self.add([user], changed, before.marked_unread != after.marked_unread);
             }
             Request::MuteChat(target, _) => {
                 self.add(

@@ -190,6 +190,7 @@ pub(crate) struct Model {
     /// The users that have registered for push notifications.
     pub(crate) wakeable: BTreeSet<User>,
     pub(crate) muted_chats: BTreeSet<(User, Chat)>,
+    pub(crate) marked_unread: BTreeSet<(User, Chat)>,
     /// The step at which a user last joined a room.
     pub(crate) joined: BTreeMap<(User, Chat), Marker>,
     pub(crate) deleted: BTreeSet<User>,
@@ -288,6 +289,30 @@ impl Model {
 
     pub(crate) fn is_mentioned(&self, user: User, message: &Message) -> bool {
         mentioned(message.id).contains(&user) && !self.blocks(user, message.author)
+    }
+
+    /// Returns the readable messages of others that have mentioned a user since it last joined, newest first.
+    /// Each comes with the step that did so, which is the message or else its latest edit.
+    pub(crate) fn mentions(&self, user: User) -> Vec<(Marker, &Message)> {
+        let of_others = self
+            .history(user, None)
+            .filter(|message| message.author != user && !self.blocks(user, message.author));
+        let mut mentions = Vec::from_iter(of_others.filter_map(|message| {
+            let mut steps = [message.id, message.text].into_iter();
+            let step = steps.find(|step| mentioned(*step).contains(&user))?;
+            (Some(&step) > self.joined.get(&(user, message.chat))).then_some((step, message))
+        }));
+        mentions.sort_by_key(|(step, _)| std::cmp::Reverse(*step));
+        mentions
+    }
+
+    /// Returns those of a conversation that came after the read position, oldest first. Writing clears none.
+    pub(crate) fn unseen_mentions(&self, user: User, chat: Chat) -> Vec<Marker> {
+        let mentions = self.mentions(user).into_iter().rev();
+        mentions
+            .filter(|(step, message)| message.chat == chat && Some(step) > self.read.get(&(user, chat)))
+            .map(|(_, message)| message.id)
+            .collect()
     }
 
     /// A hidden conversation stays out of the list until it has a newer message, request, invitation or

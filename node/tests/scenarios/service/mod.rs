@@ -7,6 +7,7 @@ mod catch_up;
 mod cost;
 mod inbox;
 mod jobs;
+mod mentions;
 mod messenger;
 mod reads;
 mod tenant_settings;

@@ -165,6 +165,7 @@ pub(in crate::access) fn of_request(
         limit: _,
         pinned: _,
         muted: _,
+        marked_unread: _,
         seconds: _,
         closed: _,
         history_hidden: _,

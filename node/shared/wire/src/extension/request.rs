@@ -26,8 +26,8 @@ wire_struct! {
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `invitations`, `receipts` and searches: the token from the previous response.
-        /// `putKeys`: the token from `keys`. `joinByLink`, `previewLink`: the token from `createLink`.
+        /// `conversations`, `invitations`, `receipts`, `mentions` and searches: the token from the previous
+        /// response. `putKeys`: the token from `keys`. `joinByLink`, `previewLink`: that from `createLink`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is
         /// pinned.
@@ -142,6 +142,8 @@ wire_struct! {
         optional 70 "events" events: Vec<Bytes>,
         /// `outbox`: only the events after this position are returned.
         optional 71 "position" position: i64,
+        /// `preferences`: whether the conversation is marked as unread.
+        optional 72 "markedUnread" marked_unread: bool,
     }
 }
 
@@ -181,7 +183,7 @@ pub mod op {
         READ = "read";
         /// Returns the read positions of a conversation's members.
         RECEIPTS = "receipts";
-        /// Sets `pinned` or `muted` for the caller.
+        /// Sets `pinned`, `muted` or `markedUnread` for the caller.
         PREFERENCES = "preferences";
         /// Sends a `typing` event to the other members.
         TYPING = "typing";
@@ -315,6 +317,8 @@ pub mod op {
         WATCH_PRESENCE = "watchPresence";
         /// Stores `events`, and returns as `outbox` the caller's writes that its address's other host lacks.
         OUTBOX = "outbox";
+        /// Returns the `messages` that mention the caller, newest first, from one conversation or from all.
+        MENTIONS = "mentions";
     }
 }
 

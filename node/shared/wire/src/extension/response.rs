@@ -30,7 +30,7 @@ wire_struct! {
         /// `conversations`: the `key`s of those that are no longer listed. `continueRoom`: the room's former
         /// members.
         optional 7 "removed" removed: Vec<String>,
-        /// `history`, `search`, `pins`: the page.
+        /// `history`, `search`, `mentions`, `pins`: the page.
         optional 8 "messages" messages: Vec<TimHistoryItem>,
         /// `receipts`: the page.
         optional 9 "receipts" receipts: Vec<TimReceipt>,
@@ -169,6 +169,24 @@ wire_struct! {
         /// For a local store: the highest `mid` that retention has deleted.
         optional 25 "expiredMid" expired_mid: i64,
     }
+    since "0.8.0" {
+        /// The newest 100 mentions of the caller that its read position does not cover, oldest first. Absent
+        /// if there is none.
+        optional 26 "unseenMentions" unseen_mentions: Vec<TimMention>,
+        /// Set if the caller has marked it as unread.
+        optional 27 "markedUnread" marked_unread: bool,
+    }
+}
+
+wire_struct! {
+    /// A mention that the caller has not seen.
+    #[derive(Debug)]
+    pub struct TimMention {
+        /// The message.
+        required 1 "mid" mid: i64,
+        /// A `read` up to here marks it as seen. It is later than `mid` if an edit has added the mention.
+        required 2 "readMid" read_mid: i64,
+    }
 }
 
 pub mod contact {
@@ -198,9 +216,9 @@ wire_struct! {
         optional 2 "editedAt" edited_at: i64,
         /// At most one per account.
         optional 3 "reactions" reactions: Vec<TimReaction>,
-        /// `search`: the other account of the message's direct conversation.
+        /// `search`, `mentions`: the other account of the message's direct conversation.
         optional 4 "peer" peer: String,
-        /// `search`: the message's room.
+        /// `search`, `mentions`: the message's room.
         optional 5 "room" room: String,
     }
 }

@@ -21,7 +21,7 @@ use crate::sql::transaction::Transaction;
 use crate::sql::{entity, read};
 use crate::tables::outbox::{self, Stored};
 use crate::tables::push::{self, NoticeWrites};
-use crate::tables::{account_index, key_epoch, room};
+use crate::tables::{account_index, key_epoch, mention, room};
 
 /// The rows of all conversations of a batch, grouped by statement.
 #[derive(Default)]
@@ -29,6 +29,7 @@ pub(super) struct Writes {
     first: Vec<entity::Conversation>,
     again: Vec<entity::Conversation>,
     entries: Vec<entity::Message>,
+    mentions: Vec<entity::SegmentAccount>,
     tombstones: Vec<Replacement>,
     rooms: Vec<entity::Room>,
     indexed: Vec<IndexRow>,
@@ -99,6 +100,8 @@ impl Writes {
                     database.seal_decided(&one.conversation, entry, hash)?
                 }
             };
+            self.mentions
+                .extend(mention::rows(database, (one.slot, one.conversation), entry));
             self.entries.push(entity::Message {
                 slot: RowSlot(one.slot),
                 conversation: KeyedId(one.conversation),
@@ -262,6 +265,9 @@ pub(super) async fn write_appended(transaction: &mut Transaction, writes: Writes
     }
     if !writes.entries.is_empty() {
         transaction.insert_new(writes.entries).await?;
+    }
+    if !writes.mentions.is_empty() {
+        transaction.insert_absent(writes.mentions).await?;
     }
     if !writes.rooms.is_empty() {
         transaction.upsert(writes.rooms).await?;

@@ -14,6 +14,7 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::job::KeyCursor;
 use crate::tables::deletion::Deletion;
+use crate::tables::mention;
 use crate::tables::segment::{self, SEGMENT};
 use crate::tables::{annotation, conversation, erasure_marker, replica};
 
@@ -101,11 +102,14 @@ async fn finish_erasure(
     deletion: &Deletion,
     (state, is_room): &(ConversationState, bool),
 ) -> Result<(), StoreError> {
-    // The index stays for kept messages, because their tenant's erasure may still remove them.
+    let key = transaction.database.key_of(conversation);
+    if transaction.may_delete(key.0) {
+        mention::unindex(transaction, key, &deletion.account).await?;
+    }
+    // The segment index stays for kept messages, because their tenant's erasure may still remove them.
     if deletion.sent == SentMessages::Kept {
         return Ok(());
     }
-    let key = transaction.database.key_of(conversation);
     if (*is_room || state.head.0 >= SEGMENT) && transaction.may_delete(key.0) {
         segment::unindex(transaction, key, &deletion.account).await?;
     }

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 
 use tim_core::conversation::{Entry, MemberState, QuietRuns, Room, RoomMember, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq, Slot};
-use tim_core::inbox::{Mentions, Relationship, Scan, Summary};
+use tim_core::inbox::{Mention, Mentions, Relationship, Scan, Summary};
 use tim_core::placement;
 
 use super::events::first_event;
 use super::markers::{inbox_erasures, inbox_markers};
-use super::recent::{Recent, newest_entries, scan_recent, single_entries, timestamps_at};
+use super::mentions;
+use super::recent::{BYTES_MAX, Recent, newest_entries, scan_recent, single_entries, timestamps_at};
 use super::rows::inbox_rows;
 use crate::sql::admit::Admitted;
 use crate::sql::error::StoreError;
@@ -72,8 +73,10 @@ pub struct InboxDetails<P> {
     pub membership: Option<(Room, RoomMember)>,
     /// See [`Scan::unread`]. It is a lower bound if the scan reached its size limit.
     pub unread: u32,
-    /// See [`Scan::mentioners`].
-    pub mentioners: Vec<AccountId>,
+    /// See [`Scan::unread_mentions`].
+    pub unread_mentions: Vec<Mention>,
+    /// The mentions that the read position does not cover, oldest first.
+    pub unseen_mentions: Vec<Mention>,
     /// Whether the account has hidden the conversation, and nothing has put it back on the list.
     pub is_hidden: bool,
     /// The account that has invited this one, if the invitation is open and its entry still exists.
@@ -239,8 +242,16 @@ async fn details_in<P: Send + Sync>(
         .into_iter()
         .map(|admitted| admitted.map(|()| None))
         .collect();
+    let mut bytes = 0;
     for (index, (recent, membership)) in recents.into_iter().zip(memberships).enumerate() {
+        if bytes >= BYTES_MAX {
+            break;
+        }
         let [own, peer] = &with_imported(&recent, states[index]);
+        let reader = (own, membership.as_ref());
+        let (unseen_mentions, read) =
+            mentions::unseen(transaction, &recent, reader, rows.mentioned[index]).await?;
+        bytes += read;
         let key = &recent.target.key;
         let replica = replicas.get(&index);
         let if_late = replica.filter(|_| recent.scan.may_have_late_message());
@@ -253,7 +264,8 @@ async fn details_in<P: Send + Sync>(
             peer_read: member_state::read_position(transaction, key, peer, replica).await?,
             membership,
             unread: recent.scan.unread(),
-            mentioners: recent.scan.mentioners().cloned().collect(),
+            unread_mentions: recent.scan.unread_mentions().cloned().collect(),
+            unseen_mentions,
             is_hidden: recent.scan.is_hidden() && !is_back,
             preview: recent.preview,
             timestamp_ns: invitation

@@ -14,7 +14,7 @@ use crate::sql::queries::Query;
 use crate::sql::statement::{KeyColumn, KeyRows, key_rows};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::{member_state, room};
+use crate::tables::{member_state, mention, room};
 
 /// The rows of each target.
 pub(super) struct MemberRows {
@@ -24,6 +24,8 @@ pub(super) struct MemberRows {
     pub(super) memberships: Vec<Option<(Room, RoomMember)>>,
     /// The last direct message to an earlier owner of the account's ID.
     pub(super) hidden_until: Vec<Seq>,
+    /// The last entry that the index lists as a mention of the account.
+    pub(super) mentioned: Vec<Option<Seq>>,
 }
 
 fn is_room(target: &Target<'_>) -> bool {
@@ -47,6 +49,7 @@ pub(super) async fn inbox_rows(
         let row = target.key_row(&mut keys, index).bytes(&own).bytes(&peer);
         row.number(target.query.peer.is_some().into())
             .number(is_room(target).into());
+        mention::add_pseudonyms(database, row, &target.key, &target.query.account);
         accounts.push([own, peer]);
     }
     let query = Query::over(keys, MEMBER_STATE.select(), || {
@@ -56,15 +59,16 @@ pub(super) async fn inbox_rows(
             KeyColumn::Number("is_room"),
         ];
         format!(
-            "SELECT k.place, s.sealed, p.sealed, r.sealed, m.standing, m.sealed FROM {keys} \
+            "SELECT k.place, s.sealed, p.sealed, r.sealed, m.standing, m.sealed, {newest} FROM {keys} \
              LEFT JOIN tim_member_state s ON s.slot = k.slot AND s.conversation = k.conversation AND s.account = k.account \
              LEFT JOIN tim_member_state p ON k.has_peer = 1 \
              AND p.slot = k.slot AND p.conversation = k.conversation AND p.account = k.peer \
              LEFT JOIN tim_room r ON k.is_room = 1 AND r.slot = k.slot AND r.conversation = k.conversation \
              LEFT JOIN tim_room_member m ON m.slot = k.slot AND m.conversation = k.conversation AND m.account = k.account",
+            newest = mention::NEWEST,
             keys = key_rows(
                 transaction.engine(),
-                &Vec::from_iter(BY_MEMBER.into_iter().chain(added))
+                &Vec::from_iter(BY_MEMBER.into_iter().chain(added).chain(mention::PSEUDONYMS))
             ),
         )
     });
@@ -72,6 +76,7 @@ pub(super) async fn inbox_rows(
         states: vec![Default::default(); targets.len()],
         memberships: vec![None; targets.len()],
         hidden_until: vec![Seq(0); targets.len()],
+        mentioned: vec![None; targets.len()],
     };
     for row in transaction.rows_found(query).await? {
         let index = database.index_of(&row)?;
@@ -87,7 +92,9 @@ impl MemberRows {
         (index, target, accounts): (usize, &Target<'_>, &[RowKey; 2]),
         row: &QueryResult,
     ) -> Result<(), StoreError> {
-        let (_, own, peer, room, member): (usize, _, _, _, _) = database.decode(row)?;
+        let (_, own, peer, room, (member, newest)): (usize, _, _, _, (_, mention::Newest)) =
+            database.decode(row)?;
+        self.mentioned[index] = newest.0.max(newest.1);
         if let Some(own) = own {
             self.states[index][0] = member_state::decode(database, &target.key, &accounts[0], own)?.1;
         }

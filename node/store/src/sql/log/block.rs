@@ -90,6 +90,24 @@ pub(super) fn open_row(database: &Database, row: entity::MessageBlock) -> Result
     open(database, &row.conversation.0, positions, row.sealed)
 }
 
+/// Returns the entries in the row of a block.
+pub(crate) fn unpacked(
+    database: &Database,
+    row: entity::MessageBlock,
+) -> Result<Vec<StoredEntry>, StoreError> {
+    let block = open_row(database, row)?;
+    let entries = (block.first_seq..)
+        .zip(block.entries)
+        .map(|(seq, entry)| StoredEntry {
+            seq: Seq(seq),
+            key: entry.key,
+            code: entry.code,
+            timestamp_ns: entry.timestamp_ns,
+            payload: Payload::Plain(entry.plain),
+        });
+    Ok(entries.collect())
+}
+
 result_columns! {
     /// The columns of [`Listed::columns`]. They have the types of a row's, so one query can return both.
     pub(super) struct Listed {

@@ -37,6 +37,20 @@ pub(crate) async fn list(database: &Database, account: &AccountId, conversation:
     let everything = Visibility::all();
     let page = history::visible_page(database, query, &everything, Some(Mid(0))).await;
     assert!(!page.unwrap().0.is_empty());
+    tim_store::mention::is_indexed(database, &[(conversation, EPOCH)], account)
+        .await
+        .unwrap();
+    let query = tim_store::MentionQuery {
+        account,
+        visibility: &everything,
+        is_replicated: false,
+        after: Mid(0),
+        up_to: Mid::MAX,
+        limit: 2,
+    };
+    history::mentions(database, EPOCH, &conversation, query)
+        .await
+        .unwrap();
     let query = PositionQuery {
         conversation,
         epoch: EPOCH,

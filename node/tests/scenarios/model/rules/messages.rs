@@ -298,7 +298,11 @@ impl Model {
             Request::MuteChat(_, true) => _ = self.muted_chats.insert((user, chat)),
             Request::MuteChat(_, false) => _ = self.muted_chats.remove(&(user, chat)),
             Request::Clear(_) => self.clear(user, chat, target),
+            Request::MarkUnread(_) => _ = self.marked_unread.insert((user, chat)),
             _ => {
+                if self.read.get(&(user, chat)) < Some(&target) {
+                    self.marked_unread.remove(&(user, chat));
+                }
                 let position = self.read.entry((user, chat)).or_default();
                 *position = target.max(*position);
             }

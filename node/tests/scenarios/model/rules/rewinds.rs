@@ -40,6 +40,7 @@ impl Model {
             asked,
             links,
             muted_chats,
+            marked_unread,
             joined,
             // These are not stored with a conversation.
             policy: _,
@@ -72,6 +73,7 @@ impl Model {
         replace(&mut self.asked, asked, by_member);
         replace(&mut self.joined, joined, by_member);
         replace_keys(&mut self.muted_chats, muted_chats, by_member);
+        replace_keys(&mut self.marked_unread, marked_unread, by_member);
     }
 
     /// Takes an account's credentials back to an earlier state. Later ones stay known, so that steps can
@@ -105,6 +107,7 @@ impl Model {
             positions.retain(|key, _| key.0 != user);
         }
         self.muted_chats.retain(|key| key.0 != user);
+        self.marked_unread.retain(|key| key.0 != user);
         self.authors.retain(|_, (author, _)| *author != user);
         self.links.retain(|_, link| link.creator != user);
     }

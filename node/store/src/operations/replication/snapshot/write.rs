@@ -15,7 +15,7 @@ use crate::sql::schema::Table;
 use crate::sql::statement::{Cell, OnConflict, Row};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::{account_index, roster};
+use crate::tables::{account_index, mention, roster};
 
 /// Stores a page together with its checkpoint. Conversations that are already complete stay as they are.
 ///
@@ -43,6 +43,8 @@ pub async fn write(
                 let rows = rows.iter().filter(|row| !complete.contains(&row[..2]));
                 let rows: Vec<Row> = rows.cloned().collect();
                 let indexed = account_index::rows_of(database, table, &rows)?;
+                let mentions = mention::rows_of_copy(database, table, &rows)?;
+                transaction.insert_absent(mentions).await?;
                 transaction.write(table, rows, OnConflict::Upsert).await?;
                 account_index::write(transaction, &indexed).await?;
             }
