@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Attachment, CallRecord, Contact, ConversationId, ItemState, OutgoingFile, Protection, Reaction, Receipt,
-    Status, Thumbnail,
+    Status, Thumbnail, UnseenMention,
 };
 
 /// A notification for the whole app.
@@ -115,6 +115,14 @@ pub struct Conversation {
     /// The account that has invited this one.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub invited_by: Option<String>,
+    /// The newest 100 mentions that this account has not read, oldest first, however many messages follow.
+    /// `show_around` leads to the first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
+    pub unseen_mentions: Vec<UnseenMention>,
+    /// Whether this account has marked it as unread.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_marked_unread: bool,
 }
 
 /// A change to the conversation list. Apply changes in order.
@@ -214,6 +222,10 @@ pub struct Item {
     #[serde(skip)]
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub upload_percent: Option<u8>,
+    /// The accounts that its latest edit mentions besides `mentions`, or `*` for everyone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
+    pub added_mentions: Vec<String>,
 }
 
 /// The state of a timeline apart from its items.

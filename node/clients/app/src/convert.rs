@@ -43,9 +43,10 @@ pub(crate) fn item(message: &TimMessage) -> Item {
             .and_then(|size| size.parse().ok())
             .unwrap_or(0),
     });
-    let mentions = key(keys::MENTIONS)
-        .into_iter()
-        .flat_map(|accounts| accounts.split(','));
+    let accounts = |name| {
+        let accounts = key(name).into_iter().flat_map(|accounts| accounts.split(','));
+        accounts.map(str::to_owned).collect()
+    };
     Item {
         sender: message.from_node().unwrap_or_default().to_owned(),
         is_bot: message.is_from_bot(),
@@ -54,7 +55,8 @@ pub(crate) fn item(message: &TimMessage) -> Item {
         timestamp: message.timestamp.unwrap_or(0),
         text: message.data_string.clone(),
         reply_to: key(keys::REPLY_TO).and_then(|mid| mid.parse().ok()),
-        mentions: mentions.map(str::to_owned).collect(),
+        mentions: accounts(keys::MENTIONS),
+        added_mentions: accounts(keys::ADDED_MENTIONS),
         attachment,
         call: crate::calls::call_record(message),
         protection: match ClientProtection::of(message) {
@@ -171,6 +173,14 @@ pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conve
         }
     });
     let count = |count: Option<i32>| count.and_then(|count| count.try_into().ok()).unwrap_or(0);
+    let unseen = entry
+        .unseen_mentions
+        .iter()
+        .flatten()
+        .map(|mention| crate::UnseenMention {
+            mid: mention.mid,
+            read_mid: mention.read_mid,
+        });
     Conversation {
         id,
         title: entry.topic.clone().unwrap_or_default(),
@@ -178,6 +188,8 @@ pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conve
         preview,
         unread: count(Some(entry.unread)),
         mentions: count(entry.mentions),
+        unseen_mentions: unseen.collect(),
+        is_marked_unread: entry.marked_unread == Some(true),
         read_mid: entry.read_mid.unwrap_or(0),
         contact: match entry.contact.as_deref() {
             Some(contact::FRIEND) => Contact::Friend,

@@ -70,6 +70,7 @@ pub use messenger::account::{Logout, ServerInfo};
 pub use messenger::contacts::ProfileChange;
 pub use messenger::directory::{DirectorySettings, OpenRoom, OpenRoomPage, PeoplePage, Person};
 pub use messenger::events::StoredEvent;
+pub use messenger::mentions::{MentionPage, UnseenMention};
 pub use messenger::network::{Hosting, Hosts, JoinMode, Network, StandbyState};
 pub use messenger::reports::{Report, ReportReason};
 pub use messenger::rooms::{Invitation, LinkPreview, Room, RoomChange, RoomLink};

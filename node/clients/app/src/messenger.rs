@@ -5,6 +5,7 @@ pub(crate) mod contacts;
 pub(crate) mod directory;
 pub(crate) mod events;
 mod keys;
+pub(crate) mod mentions;
 pub(crate) mod network;
 pub(crate) mod reports;
 pub(crate) mod rooms;

@@ -29,6 +29,7 @@ pub(crate) async fn send_plain(
         );
         extend.extend(upload.map(|id| (keys::ATTACHMENT.to_owned(), id)));
     }
+    extend.extend(added_mentions(item));
     let message = TimMessage {
         id: Some(item.id),
         mid: unsent.action.target(),
@@ -75,4 +76,9 @@ pub(crate) fn app_keys(item: &Item) -> BTreeMap<String, String> {
 pub(crate) fn mentions(item: &Item) -> BTreeMap<String, String> {
     let entry = (!item.mentions.is_empty()).then(|| (keys::MENTIONS.to_owned(), item.mentions.join(",")));
     entry.into_iter().collect()
+}
+
+pub(crate) fn added_mentions(item: &Item) -> Option<(String, String)> {
+    let accounts = &item.added_mentions;
+    (!accounts.is_empty()).then(|| (keys::ADDED_MENTIONS.to_owned(), accounts.join(",")))
 }

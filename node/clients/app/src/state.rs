@@ -65,6 +65,8 @@ pub(crate) struct Listed {
     pub(crate) peer_read_mid: Option<i64>,
     /// A read position that the server lacks.
     pub(crate) unsent_read_mid: Option<i64>,
+    /// Whether the server's unread mark is to be removed with that position.
+    pub(crate) removes_mark: bool,
 }
 
 /// The details of a conversation that the server cannot replace.
@@ -359,6 +361,11 @@ impl State {
             } else if mid > entry.read_mid {
                 entry.unread = UNREAD_MAX.min(entry.unread + 1);
                 entry.mentions = UNREAD_MAX.min(entry.mentions + u32::from(is_mention(&item, &me)));
+                if is_mention(&item, &me) {
+                    let unseen = &mut entry.unseen_mentions;
+                    unseen.push(crate::UnseenMention { mid, read_mid: mid });
+                    unseen.drain(..unseen.len().saturating_sub(UNREAD_MAX as usize));
+                }
             }
             entry.timestamp = item.timestamp;
             entry.preview = Some(convert::preview(item.clone()));

@@ -115,8 +115,17 @@ impl Timeline {
         self.queue(entry(Action::Edit(mid), Some(text)), None).await
     }
 
-    /// Like [`Self::edit`], but replaces the message's data and keys too, and with them its thumbnail or
-    /// duration.
+    /// Like [`Self::edit`], with up to 50 account IDs that the new text mentions, or `*` for everyone. Those
+    /// that the message did not mention are marked.
+    pub async fn edit_mentioning(&self, mid: i64, text: String, mentions: Vec<String>) -> Result<i64> {
+        let mut unsent = entry(Action::Edit(mid), Some(text));
+        unsent.item.added_mentions = mentions;
+        unsent.replaces_mentions = true;
+        self.queue(unsent, None).await
+    }
+
+    /// Like [`Self::edit`], but replaces the message's data and keys too, and with them its thumbnail,
+    /// duration and added mentions.
     pub async fn edit_content(
         &self,
         mid: i64,
@@ -160,7 +169,8 @@ impl Timeline {
         self.core.shared.apply(&self.id, Input::Cancel(id)).await
     }
 
-    /// Marks all stored messages as read. The server is notified once there is a connection.
+    /// Marks all stored messages and their mentions as read, and removes an unread mark. The server is
+    /// notified once there is a connection.
     pub async fn mark_read(&self) -> Result<()> {
         self.mark_read_up_to(END).await
     }
@@ -181,11 +191,24 @@ impl Timeline {
                 return Ok(());
             };
             let entry = &mut listed.conversation;
-            if newest > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
+            let mut position = newest;
+            // An edit that adds a mention can follow the last message.
+            if entry.preview.as_ref().and_then(|preview| preview.mid) <= Some(newest) {
+                let unseen = entry.unseen_mentions.iter();
+                position = unseen.fold(newest, |position, mention| position.max(mention.read_mid));
+            }
+            if position > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
                 entry.unread = unread;
                 entry.mentions = mentions;
-                entry.read_mid = newest;
-                listed.unsent_read_mid = Some(newest).filter(|_| id != ConversationId::System);
+                entry
+                    .unseen_mentions
+                    .retain(|mention| mention.read_mid > position);
+                entry.read_mid = position;
+                listed.unsent_read_mid = Some(position).filter(|_| id != ConversationId::System);
+            }
+            if std::mem::take(&mut entry.is_marked_unread) {
+                listed.removes_mark = true;
+                listed.unsent_read_mid.get_or_insert(0);
             }
             Ok(())
         };
@@ -282,6 +305,8 @@ impl Timeline {
                 item.edit_of = Some(mid);
                 item.attachment = original.attachment;
                 item.reply_to = original.reply_to;
+                item.added_mentions
+                    .retain(|account| !original.mentions.contains(account));
                 item.mentions = original.mentions;
             }
             let local = state.edit(&id)?;

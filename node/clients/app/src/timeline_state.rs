@@ -111,6 +111,8 @@ pub(crate) struct Unsent {
     pub(crate) reservation: Option<Reservation>,
     /// Whether an edit replaces the data and the keys too.
     pub(crate) replaces_content: bool,
+    /// Whether it replaces the mentions that an earlier edit has added.
+    pub(crate) replaces_mentions: bool,
     /// It was queued in an encrypted conversation.
     pub(crate) must_encrypt: bool,
     /// Set before it is first sent. From then on, the server may have it.
@@ -267,6 +269,9 @@ impl TimelineState {
                 (Some(target), Action::Edit(_)) => {
                     target.text = item.text.clone();
                     target.edited_at = Some(item.timestamp);
+                    if unsent.replaces_mentions {
+                        target.added_mentions.clone_from(&item.added_mentions);
+                    }
                     if unsent.replaces_content {
                         target.data = item.data.clone();
                         target.extend = item.extend.clone();
@@ -447,6 +452,7 @@ fn edit(item: &mut Item, new: Item) {
         item.reply_to = new.reply_to;
         item.mentions = new.mentions;
     }
+    item.added_mentions = new.added_mentions;
     item.call = new.call;
     item.data = new.data;
     item.extend = new.extend;

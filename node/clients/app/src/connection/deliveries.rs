@@ -243,6 +243,19 @@ fn apply_message(state: &mut State, delivery: &TimMessage) -> Result<()> {
     }
     // The list's preview and unread count may include an erased or skipped message that the device lacks.
     state.is_list_stale |= matches!(input, Input::Erase(_) | Input::Reset);
+    // Only the server knows the position of an edit that adds a mention or removes one.
+    state.is_list_stale |= match &input {
+        Input::Edit(mid, edit) => {
+            let listed = state.local.get(&id).and_then(|local| local.listed.as_ref());
+            let mut unseen = listed
+                .into_iter()
+                .flat_map(|listed| &listed.conversation.unseen_mentions);
+            !edit.added_mentions.is_empty() || unseen.any(|mention| mention.mid == *mid)
+        }
+        // The edit's content was withheld.
+        Input::Stale(_) => true,
+        _ => false,
+    };
     state.apply(&id, input)
 }
 

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tim_client::RequestError;
 use tim_client::messenger::{Chat, Markers, Revision};
 use tim_client::wire::ErrorCode;
 use tim_client::wire::complete::{TimConversation, TimRequest, TimResponse, op};
@@ -110,28 +111,33 @@ impl Link {
         Ok(page)
     }
 
-    pub(super) async fn mark_read(&self, id: &ConversationId) -> Result<()> {
+    pub(crate) async fn mark_read(&self, id: &ConversationId) -> Result<()> {
         let name = id.clone();
         let pending = move |state: &mut State| {
             let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
-            Ok(listed.and_then(|listed| listed.unsent_read_mid))
+            Ok(listed.and_then(|listed| Some((listed.unsent_read_mid?, listed.removes_mark))))
         };
-        let Some(mid) = self.shared.with(pending).await? else {
+        let Some((mid, removes_mark)) = self.shared.with(pending).await? else {
             return Ok(());
         };
-        match self
-            .client()
-            .mark_read(&id.chat()?, mid)
-            .await
-            .map_err(Error::from)
-        {
-            Ok(()) | Err(Error::Rejected { .. }) => {}
-            failed => return failed,
+        let chat = id.chat()?;
+        let unless_rejected = |result: Result<(), RequestError>| match result.map_err(Error::from) {
+            Err(Error::Rejected { .. }) => Ok(()),
+            result => result,
+        };
+        if removes_mark {
+            unless_rejected(self.client().set_marked_unread(&chat, false).await)?;
+        }
+        if mid > 0 {
+            unless_rejected(self.client().mark_read(&chat, mid).await)?;
         }
         let id = id.clone();
         let done = move |state: &mut State| {
             if let Some(listed) = &mut state.edit(&id)?.listed {
-                listed.unsent_read_mid.take_if(|pending| *pending == mid);
+                listed.removes_mark &= !removes_mark;
+                listed
+                    .unsent_read_mid
+                    .take_if(|pending| *pending == mid && !listed.removes_mark);
             }
             Ok(())
         };
@@ -249,6 +255,9 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
         conversation.mentions = 0;
         conversation.read_mid = old.conversation.read_mid;
     }
+    let unseen = &mut conversation.unseen_mentions;
+    unseen.retain(|mention| Some(mention.read_mid) > old.unsent_read_mid);
+    conversation.is_marked_unread &= !old.removes_mark;
     state.edit(id)?.listed = Some(Listed {
         key: entry.key.clone(),
         conversation,

@@ -228,6 +228,9 @@ impl Link {
         {
             unsent.item.data = kept.data;
             unsent.item.extend = kept.extend;
+            if !unsent.replaces_mentions {
+                unsent.item.added_mentions = kept.added_mentions;
+            }
         }
         Ok(original)
     }
@@ -260,6 +263,10 @@ impl Link {
         };
         content.data = item.data.clone().unwrap_or_default();
         content.extend.extend(sending::app_keys(item));
+        content
+            .extend
+            .remove(tim_client::wire::extension::message::ADDED_MENTIONS);
+        content.extend.extend(sending::added_mentions(item));
         let file = attempt
             .upload
             .zip(attempt.file_key)

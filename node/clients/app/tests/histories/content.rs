@@ -140,3 +140,47 @@ pub(super) async fn jump_to_a_message(world: &World) {
         tablet.messenger.suspend().await;
     }
 }
+
+pub(super) async fn mentions_and_the_unread_mark(world: &World) {
+    use super::device::listed;
+    let alice = &world.devices[0];
+    let bob = &world.devices[1];
+    for (index, text) in ["plain call", "secret call"].into_iter().enumerate() {
+        let writer = &alice.views[index].timeline;
+        let reader = &bob.views[index].timeline;
+        let id = &bob.views[index].id;
+        let shows = async |mids: &[i64], is_marked: bool| {
+            listed(&bob.messenger, |entry| {
+                let unseen = entry.unseen_mentions.iter().map(|mention| &mention.mid);
+                entry.id == *id && unseen.eq(mids) && entry.is_marked_unread == is_marked
+            })
+            .await;
+        };
+        writer.send_complete(Outgoing::text(text)).await.unwrap();
+        let mid = stored(reader, text).await.mid.unwrap();
+        reader.mark_read().await.unwrap();
+        let mentions = vec![bob.account.clone()];
+        writer
+            .edit_mentioning(mid, format!("{text}!"), mentions.clone())
+            .await
+            .unwrap();
+        writer.edit(mid, format!("{text}!!")).await.unwrap();
+        assert_eq!(
+            stored(reader, &format!("{text}!!")).await.added_mentions,
+            mentions
+        );
+        bob.messenger.mark_unread(id.clone()).await.unwrap();
+        shows(&[mid], true).await;
+        let found = bob.messenger.mentions(None, 1).await.unwrap().found.remove(0);
+        assert_eq!(
+            (&found.conversation, found.item.text),
+            (id, Some(format!("{text}!!")))
+        );
+        reader.mark_read().await.unwrap();
+        shows(&[], false).await;
+        // A new mark comes from the server, which must have removed the mention by then.
+        bob.messenger.mark_unread(id.clone()).await.unwrap();
+        shows(&[], true).await;
+        reader.mark_read().await.unwrap();
+    }
+}

@@ -56,6 +56,7 @@ pub(crate) async fn content_and_management(ports: &[u16]) {
     let mut world = Box::pin(World::new(ports, "complete")).await;
     Box::pin(content::media_pins_and_forwarding(&world)).await;
     Box::pin(content::jump_to_a_message(&world)).await;
+    Box::pin(content::mentions_and_the_unread_mark(&world)).await;
     Box::pin(management::rooms(&world)).await;
     Box::pin(management::profiles_and_presence(&mut world)).await;
     Box::pin(management::keys_password_and_deletion(world)).await;

@@ -15,7 +15,7 @@ const UNREADABLE: &str = "tim.unreadable";
 const FILE_KEY: &str = "tim.attachment_key";
 
 /// The reserved keys of `extend` that a sender sets inside the ciphertext.
-const SENDERS_KEYS: [&str; 2] = [keys::MENTIONS, keys::FORWARDED];
+const SENDERS_KEYS: [&str; 3] = [keys::MENTIONS, keys::ADDED_MENTIONS, keys::FORWARDED];
 
 const VERIFIED: &str = "verified";
 const UNVERIFIED: &str = "unverified";

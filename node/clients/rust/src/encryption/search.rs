@@ -4,7 +4,7 @@ use tim_wire::complete::{TimHistoryItem, TimRequest, TimResponse, op};
 
 use super::{Encryption, Error, Protection};
 use crate::Advice;
-use crate::messenger::{Chat, ConversationList, Search};
+use crate::messenger::{Chat, ConversationList, MentionPage, Search};
 
 impl Encryption {
     /// Like [`Client::search`](crate::Client::search), but also pages and decrypts the history of the listed
@@ -22,6 +22,25 @@ impl Encryption {
         search
             .page(limit, |request| self.fetch(request, is_for_all))
             .await
+    }
+
+    /// Like [`Client::mentions`](crate::Client::mentions), and decrypts the messages.
+    ///
+    /// # Errors
+    /// A request fails.
+    pub async fn mentions(
+        &self,
+        chat: Option<&Chat>,
+        token: Option<String>,
+        limit: u32,
+    ) -> Result<MentionPage, Error> {
+        let mut page = self.client().mentions(chat, token, limit).await?;
+        for item in std::mem::take(&mut page.messages) {
+            if let Some(chat) = Chat::of_message(&item.message, self.client().node()) {
+                page.messages.extend(self.decrypt_items(&chat, vec![item]).await?);
+            }
+        }
+        Ok(page)
     }
 
     #[tim_macros::boxed]

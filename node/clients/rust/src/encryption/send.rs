@@ -179,13 +179,18 @@ impl Encryption {
             let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
             // The server wakes devices for mentions and calls, so it gets a copy. Other clusters would reject
             // it.
-            let is_counted =
-                content.kind == Kind::Message && !tim_e2ee::network::is_address(self.client().node());
-            let mentions = content.extend.get(keys::MENTIONS).filter(|_| is_counted);
-            let mentions = mentions.map(|accounts| (keys::MENTIONS.to_owned(), accounts.clone()));
-            let ring = content.extend.get(keys::RING).filter(|_| is_counted);
-            let ring = ring.map(|mark| (keys::RING.to_owned(), mark.clone()));
-            (message.extend.get_or_insert_default()).extend(upload.into_iter().chain(mentions).chain(ring));
+            let shared: &[&str] = match content.kind {
+                _ if tim_e2ee::network::is_address(self.client().node()) => &[],
+                Kind::Message => &[keys::MENTIONS, keys::RING],
+                Kind::Edit => &[keys::ADDED_MENTIONS],
+                Kind::Reaction | Kind::Application => &[],
+            };
+            let copies = Vec::from_iter(
+                shared
+                    .iter()
+                    .filter_map(|key| Some(((*key).to_owned(), content.extend.get(*key)?.clone()))),
+            );
+            (message.extend.get_or_insert_default()).extend(upload.into_iter().chain(copies));
             let frame_bytes = self.client().frame(tim_wire::Command::Message, &message)?.len();
             let error = match self.submit(&message, &mut retries).await {
                 Ok(sent) => {

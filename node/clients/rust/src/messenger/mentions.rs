@@ -1,7 +1,11 @@
-//! The accounts that a message mentions.
+//! The accounts that a message mentions, and the messages that mention this account.
 
 use tim_wire::TimMessage;
-use tim_wire::extension::message::{EVERYONE, MENTIONS};
+use tim_wire::complete::{TimHistoryItem, TimRequest, op};
+use tim_wire::extension::message::{ADDED_MENTIONS, EVERYONE, MENTIONS};
+
+use super::{Chat, request};
+use crate::{Client, RequestError};
 
 /// The accounts that a message mentions. The server sees them also in an encrypted conversation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +21,17 @@ impl Mentions {
     /// Returns the mentions of a plain or decrypted message.
     #[must_use]
     pub fn of(message: &TimMessage) -> Option<Self> {
-        Some(match message.extend.as_ref()?.get(MENTIONS)?.as_str() {
+        Self::under(MENTIONS, message)
+    }
+
+    /// Returns the mentions that an edit adds. A message in history has those of its latest edit.
+    #[must_use]
+    pub fn added_to(message: &TimMessage) -> Option<Self> {
+        Self::under(ADDED_MENTIONS, message)
+    }
+
+    fn under(key: &str, message: &TimMessage) -> Option<Self> {
+        Some(match message.extend.as_ref()?.get(key)?.as_str() {
             EVERYONE => Self::Everyone,
             accounts => Self::Accounts(accounts.split(',').map(str::to_owned).collect()),
         })
@@ -41,5 +55,56 @@ impl Mentions {
             Self::Accounts(accounts) => accounts.join(","),
         };
         (MENTIONS.to_owned(), value)
+    }
+
+    /// Like [`Self::entry`], for an edit that adds these mentions.
+    #[must_use]
+    pub fn added_entry(&self) -> (String, String) {
+        (ADDED_MENTIONS.to_owned(), self.entry().1)
+    }
+}
+
+/// A mention that this account's read position does not cover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UnseenMention {
+    /// The message.
+    pub mid: i64,
+    /// Pass it to [`Client::mark_read`] once the user has seen the message. It is later than `mid` if an edit
+    /// has added the mention.
+    pub read_mid: i64,
+}
+
+/// Messages that mention this account.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct MentionPage {
+    /// Newest first, each with its `peer` or `room`. A page can be short or empty before the last.
+    pub messages: Vec<TimHistoryItem>,
+    /// The token for the next page, if there is one.
+    pub next: Option<String>,
+}
+
+impl Client {
+    /// Returns up to `limit` messages that mention this account, from one conversation or from all.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn mentions(
+        &self,
+        chat: Option<&Chat>,
+        token: Option<String>,
+        limit: u32,
+    ) -> Result<MentionPage, RequestError> {
+        let request = TimRequest {
+            token,
+            limit: Some(limit.try_into().unwrap_or(i32::MAX)),
+            ..chat.map_or_else(|| request(op::MENTIONS), |chat| chat.request(op::MENTIONS))
+        };
+        let page = self.call_complete(request).await?;
+        Ok(MentionPage {
+            messages: page.messages.unwrap_or_default(),
+            next: page.token.filter(|_| page.more == Some(true)),
+        })
     }
 }

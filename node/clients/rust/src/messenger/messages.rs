@@ -52,6 +52,26 @@ impl Client {
         self.annotate(chat, message::EDIT, mid, text).await
     }
 
+    /// Like [`Self::edit`], and mentions further accounts. They replace those that an earlier edit has added.
+    ///
+    /// # Errors
+    /// As [`Self::send_message`].
+    pub async fn edit_mentioning(
+        &self,
+        chat: &Chat,
+        mid: i64,
+        mentions: &Mentions,
+        text: &str,
+    ) -> Result<Sent, SendError> {
+        self.send_message(TimMessage {
+            mid: Some(mid),
+            data_string: Some(text.to_owned()),
+            extend: Some(BTreeMap::from([mentions.added_entry()])),
+            ..chat.message(message::EDIT)
+        })
+        .await
+    }
+
     /// Sets this account's reaction to the message `mid`. An empty text removes it.
     ///
     /// # Errors

@@ -73,7 +73,7 @@ pub use growing::{GrowingMessage, GrowingMessages};
 pub use history::HistoryPage;
 pub use list::ConversationList;
 pub use markers::{Markers, Revision};
-pub use mentions::Mentions;
+pub use mentions::{MentionPage, Mentions, UnseenMention};
 pub use report::{Report, ReportReason};
 pub use rooms::{Invitation, LinkPreview};
 pub use search::Search;

@@ -77,7 +77,7 @@ impl Client {
             };
             let page = self.call_complete(request).await?;
             let more = page.more == Some(true);
-            list.apply(page.into());
+            list.apply_complete(page);
             if !more && list.rewind_epoch() == self.rewind_epoch() {
                 break;
             }
@@ -138,6 +138,19 @@ impl Client {
     pub async fn set_muted(&self, chat: &Chat, muted: bool) -> Result<(), RequestError> {
         self.change(TimRequest {
             muted: Some(muted),
+            ..chat.request(op::PREFERENCES)
+        })
+        .await
+    }
+
+    /// Marks the conversation as unread on all of this account's devices, or removes the mark. Reading
+    /// further removes it too. Other accounts keep seeing the same read position.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn set_marked_unread(&self, chat: &Chat, marked: bool) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            marked_unread: Some(marked),
             ..chat.request(op::PREFERENCES)
         })
         .await
