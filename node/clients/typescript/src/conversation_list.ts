@@ -2,10 +2,18 @@
 //
 // Predictions never enter the synced state. The token covers that state, so no sync would correct a wrong one.
 
-import { type ConversationSummary, type Response, toSummary, type WireConversation } from "./extension.ts";
+import {
+  type ConversationSummary,
+  type Preferences,
+  type Response,
+  toSummary,
+  unseenAfter,
+  type WireConversation,
+} from "./extension.ts";
 import { type Conversation, conversationId, type Message, mentionsAccount } from "./model.ts";
 
 const UNREAD_MAX = 100;
+const UNSEEN_MENTIONS_MAX = 100;
 /** A `mid` from here on is a hybrid logical clock: its conversation is replicated between data centres or clusters. */
 const REPLICATED_MID_MIN = 2 ** 32;
 
@@ -34,11 +42,13 @@ export interface Changes {
   preview?: Message;
   /** The newest messages after `sentMid`, oldest first, and at most `UNREAD_MAX`. */
   received?: Received[];
+  /** The `mid`s of the newest messages that mention this account, in order. Neither its own nor later ones displace them. */
+  mentioned?: number[];
   /** The newest message from this account. The server counts only later ones as unread. */
   sentMid?: number;
   readMid?: number;
   peerReadMid?: number;
-  preferences?: { pinned?: boolean; muted?: boolean };
+  preferences?: Preferences;
   /** Whether something else has changed, which may have removed messages. */
   isStale?: boolean;
 }
@@ -113,10 +123,11 @@ export class ConversationList {
   /** Drops the token, the predictions and every `mid`. The conversations stay listed until a sync is complete. */
   rewound(): void {
     const positions = { preview: undefined, unread: 0, mentions: 0, clearedMid: 0, readMid: 0, peerReadMid: 0 };
+    const reset = (wire: WireConversation) => ({ ...wire, ...positions, unseenMentions: undefined });
     this.#token = undefined;
     this.#changes.clear();
     this.#duringSync.clear();
-    this.apply({ conversations: [...this.#wire.values()].map(({ wire }) => ({ ...wire, ...positions })) });
+    this.apply({ conversations: [...this.#wire.values()].map(({ wire }) => reset(wire)) });
     this.#unconfirmed = new Set(this.#wire.keys());
   }
 
@@ -171,6 +182,10 @@ export class ConversationList {
 
   #update(id: string): Accuracy {
     const [[summary, accuracy], shown] = [this.#project(id), this.#view.get(id)];
+    // A prediction makes a new array each time.
+    if (summary && JSON.stringify(summary.unseenMentions) === JSON.stringify(shown?.unseenMentions)) {
+      summary.unseenMentions = shown?.unseenMentions;
+    }
     if (summary && Object.entries(summary).some(([name, value]) => value !== shown?.[name as keyof typeof shown])) {
       this.#view.set(id, summary);
       this.#sorted = undefined;
@@ -183,7 +198,8 @@ export class ConversationList {
 export function afterMessage(message: Message, me: string): Changes {
   const [{ mid, from }, preview] = [message, { ...message, data: undefined }];
   if (from === me) return { preview, sentMid: mid };
-  return { preview, received: [{ mid, isMention: mentionsAccount(message, me) }] };
+  const isMention = mentionsAccount(message, me);
+  return { preview, received: [{ mid, isMention }], mentioned: isMention ? [mid] : [] };
 }
 
 /** Pinned first, then by latest activity. */
@@ -202,15 +218,18 @@ function merge(earlier: Changes = {}, later: Changes = {}): Changes {
   const highest = (name: "sentMid" | "readMid" | "peerReadMid") => Math.max(earlier[name] ?? 0, later[name] ?? 0);
   const byMid = new Map([...(earlier.received ?? []), ...(later.received ?? [])].map((each) => [each.mid, each]));
   const received = between([...byMid.values()], highest("sentMid")).sort((a, b) => a.mid - b.mid);
+  const mentioned = new Set([...(earlier.mentioned ?? []), ...(later.mentioned ?? [])]);
   return {
     preview: (later.preview?.mid ?? 0) > (earlier.preview?.mid ?? 0) ? later.preview : earlier.preview,
     received: received.slice(-UNREAD_MAX),
+    mentioned: [...mentioned].sort((a, b) => a - b).slice(-UNSEEN_MENTIONS_MAX),
     sentMid: highest("sentMid"),
     readMid: highest("readMid"),
     peerReadMid: highest("peerReadMid"),
     preferences: {
       pinned: later.preferences?.pinned ?? earlier.preferences?.pinned,
       muted: later.preferences?.muted ?? earlier.preferences?.muted,
+      markedUnread: later.preferences?.markedUnread ?? earlier.preferences?.markedUnread,
     },
     isStale: earlier.isStale || later.isStale,
   };
@@ -218,7 +237,9 @@ function merge(earlier: Changes = {}, later: Changes = {}): Changes {
 
 /** Returns the summary after the changes. The synced state may include some of them already. */
 function project(synced: ConversationSummary, changes: Changes): [ConversationSummary, Accuracy] {
-  const { readMid = 0, peerReadMid = 0, preferences, isStale } = changes;
+  const { readMid = 0, peerReadMid = 0, mentioned = [], preferences, isStale } = changes;
+  const position = Math.max(synced.readMid, readMid);
+  const added = mentioned.filter((mid) => mid > endOf(synced)).map((mid) => ({ mid, readMid: mid }));
   const preview = changes.preview && changes.preview.mid > endOf(synced) ? changes.preview : undefined;
   let [counts, accuracy] = countUnread(synced, changes);
   // There, a `mid` does not show which messages a sync, a read position or an own message covers.
@@ -231,10 +252,12 @@ function project(synced: ConversationSummary, changes: Changes): [ConversationSu
     ...synced,
     ...counts,
     ...(preview && { preview, timestamp: Math.max(synced.timestamp, preview.timestamp) }),
-    readMid: Math.max(synced.readMid, readMid),
+    unseenMentions: unseenAfter([...(synced.unseenMentions ?? []), ...added].slice(-UNSEEN_MENTIONS_MAX), position),
+    readMid: position,
     peerReadMid: Math.max(synced.peerReadMid, peerReadMid),
     pinned: preferences?.pinned ?? synced.pinned,
     muted: preferences?.muted ?? synced.muted,
+    markedUnread: (preferences?.markedUnread ?? synced.markedUnread) || undefined,
   };
   return [summary, accuracy];
 }

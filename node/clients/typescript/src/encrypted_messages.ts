@@ -234,9 +234,10 @@ export class EncryptedMessages {
     submit: (content: Content) => Promise<Message>,
   ): Promise<Message> {
     const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
-    const { attachment, mentions: mentioned }: Content = odType === OdType.Edit ? {} : content;
+    const { attachment, mentions, addedMentions }: Content =
+      odType === OdType.Edit ? { addedMentions: content.addedMentions } : content;
     // The server counts mentions and wakes their devices, so it gets a copy. Other clusters would reject it.
-    const mentions = isNetworkId(this.#host.account()) ? undefined : mentioned;
+    const mentioned = isNetworkId(this.#host.account()) ? {} : { mentions, addedMentions };
     const ring = content.extend?.[RING] && !isNetworkId(this.#host.account()) && { [RING]: "1" };
     const fields = { chat, content: plaintext, messageId: id };
     for (let attempt = 1; ; attempt++) {
@@ -246,7 +247,7 @@ export class EncryptedMessages {
       );
       try {
         const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch, ...ring } };
-        const echo = await submit({ ...frame, udtype: content.udtype, attachment, mentions });
+        const echo = await submit({ ...frame, udtype: content.udtype, attachment, ...mentioned });
         // The message is stored, so a failure to record that must not fail the call.
         if (odType === OdType.Message) await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => {});
         const decrypted = { result: "content", content: plaintext, verified: true, retired: false } as const;
@@ -301,7 +302,7 @@ function toPlaintext(odType: number, content: Content, target?: number): Plainte
 /** Returns the fields that replace the frame's. Nothing that the sender has not authenticated remains. */
 function toBody(frame: Body, { decrypted, explanation = "" }: Explained): Body {
   if (decrypted.result === "plain") return frame;
-  const unmarked = { mentions: undefined, forwarded: undefined, incomplete: undefined };
+  const unmarked = { mentions: undefined, addedMentions: undefined, forwarded: undefined, incomplete: undefined };
   const empty = { text: undefined, data: undefined, extend: undefined, replyTo: undefined, attachment: undefined };
   if (decrypted.result === "unreadable") {
     return { ...empty, ...unmarked, unreadable: { reason: decrypted.reason, explanation } };

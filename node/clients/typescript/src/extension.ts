@@ -9,6 +9,37 @@ import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
 /** `incoming` and `outgoing` are open friend requests. `blocked` means that this account has blocked the other. */
 export type Contact = "friend" | "incoming" | "outgoing" | "blocked" | "self" | "none";
 
+/** A mention of this account that its read position does not cover. */
+export interface UnseenMention {
+  /** The message to show. */
+  mid: number;
+  /** The read position that marks it as seen. After an edit that has added the mention, it can exceed every `mid`. */
+  readMid: number;
+}
+
+/** Omitted fields keep their values. */
+export interface Preferences {
+  pinned?: boolean;
+  muted?: boolean;
+  markedUnread?: boolean;
+}
+
+export interface MentionOptions {
+  /** Default: all of the account's conversations. */
+  conversation?: Conversation;
+  /** The `next` of the previous page. */
+  token?: string;
+  /** At most 100. Default: 50. */
+  limit?: number;
+}
+
+export interface MentionPage {
+  /** Newest first. It can be short or empty before the last page. */
+  messages: HistoryMessage[];
+  /** The `token` for the next page. Undefined on the last one. */
+  next?: string;
+}
+
 /** An item of the conversation list. */
 export interface ConversationSummary {
   /** The opaque name that `ConversationPage.removed` uses. */
@@ -20,8 +51,12 @@ export interface ConversationSummary {
   preview?: Message;
   /** At most 100. */
   unread: number;
-  /** How many of the unread messages mention this account. */
+  /** How many of the `unread` messages mention this account. */
   mentions: number;
+  /** The newest 100, oldest first, however many messages follow. Undefined if there is none, and before version 0.8.0. */
+  unseenMentions?: readonly UnseenMention[];
+  /** Set if this account has marked the conversation as unread. It changes neither `unread` nor `readMid`. */
+  markedUnread?: boolean;
   /** The newest message that this account has cleared, or 0. Delete local copies up to it. */
   clearedMid: number;
   /** With `localStore`: the newest message that has expired. Delete local copies up to it. */
@@ -245,6 +280,8 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
     ...(expiredMid > 0 && { expiredMid }),
     unread: wire.unread ?? 0,
     mentions: wire.mentions ?? 0,
+    unseenMentions: wire.unseenMentions,
+    markedUnread: wire.markedUnread,
     clearedMid: wire.clearedMid ?? 0,
     readMid: wire.readMid ?? 0,
     peerReadMid: wire.peerReadMid ?? 0,
@@ -262,6 +299,12 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
     invitedBy: wire.invitedBy,
     mutedUntil: wire.mutedUntil ? toMillis(wire.mutedUntil) : undefined,
   };
+}
+
+/** Returns the mentions that a read position leaves unseen. It is the same array if that is all of them. */
+export function unseenAfter(mentions: readonly UnseenMention[] | undefined, position: number) {
+  const left = mentions?.filter(({ readMid }) => readMid > position) ?? [];
+  return left.length === 0 ? undefined : left.length === mentions?.length ? mentions : left;
 }
 
 export function toHistoryMessage({ message, editedAt, reactions = [] }: WireHistoryItem, me: string): HistoryMessage {

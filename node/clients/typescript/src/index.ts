@@ -18,12 +18,16 @@ export type {
   HistoryPage,
   IceServers,
   Limits,
+  MentionOptions,
+  MentionPage,
   OpenRoom,
   OpenRoomPage,
   PeoplePage,
   Person,
+  Preferences,
   PushInfo,
   RoomInvitation,
+  UnseenMention,
 } from "./extension.ts";
 export { findRoom } from "./find_room.ts";
 export type { ForwardOptions } from "./forward.ts";
@@ -37,6 +41,7 @@ export {
   type Conversation,
   conversationId,
   type Edit,
+  type EditedContent,
   type Events,
   type GrowingMessage,
   type Member,

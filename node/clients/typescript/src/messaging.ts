@@ -20,6 +20,9 @@ import {
   type ConversationSummary,
   type HistoryMessage,
   type HistoryPage,
+  type MentionOptions,
+  type MentionPage,
+  type Preferences,
   type Response,
   required,
   toHistoryMessage,
@@ -34,8 +37,10 @@ import {
   type Conversation,
   conversationId,
   type Edit,
+  type EditedContent,
   type Event,
   type Message,
+  mentionsAccount,
   newMessageId,
   OdType,
   type Outgoing,
@@ -195,6 +200,17 @@ export class Messaging extends Session {
     }
   }
 
+  /** Returns the messages that mention this account, seen or not, also in encrypted conversations. */
+  async mentions({ conversation, token, limit }: MentionOptions = {}): Promise<MentionPage> {
+    const page = await this.request("mentions", { ...(conversation && toTarget(conversation)), token, limit });
+    const messages: HistoryMessage[] = [];
+    for (const item of page.messages ?? []) {
+      const message = toHistoryMessage(item, this.account);
+      messages.push(...((await this.e2ee?.messages.decryptPage(message.conversation, [message])) ?? [message]));
+    }
+    return { messages, next: page.more ? page.token : undefined };
+  }
+
   /** Removes the conversation from this account's list until it has a message after `mid`, by default the newest. */
   async hide(conversation: Conversation, mid?: number): Promise<void> {
     await this.request("hide", { ...toTarget(conversation), mid });
@@ -207,14 +223,10 @@ export class Messaging extends Session {
     if (mid !== undefined) await this.request("clearHistory", { ...target, mid });
   }
 
-  /** Replaces the text, data and `extend` of a message that this account sent. */
-  async edit(
-    conversation: Conversation,
-    mid: number,
-    content: string | Pick<Content, "text" | "data" | "extend">,
-  ): Promise<Edit> {
-    const { text, data, extend } = asContent(content);
-    const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend }, mid));
+  /** Replaces the text, data, `extend` and `addedMentions` of a message that this account sent. */
+  async edit(conversation: Conversation, mid: number, content: string | EditedContent): Promise<Edit> {
+    const { text, data, extend, addedMentions } = asContent(content);
+    const edit = toEdit(await this.#annotate(conversation, OdType.Edit, { text, data, extend, addedMentions }, mid));
     this.#synchronizer.edited(conversation, mid);
     const { [CONTENT_WITHHELD]: _, ...keys } = edit.extend ?? {};
     return { ...edit, extend: Object.keys(keys).length > 0 ? keys : undefined };
@@ -243,12 +255,9 @@ export class Messaging extends Session {
   }
 
   /** Omitted fields keep their values. */
-  async setPreferences(
-    conversation: Conversation,
-    { pinned, muted }: { pinned?: boolean; muted?: boolean },
-  ): Promise<void> {
-    await this.request("preferences", { ...toTarget(conversation), pinned, muted });
-    this.#synchronizer.predict(conversation, { preferences: { pinned, muted } });
+  async setPreferences(conversation: Conversation, { pinned, muted, markedUnread }: Preferences): Promise<void> {
+    await this.request("preferences", { ...toTarget(conversation), pinned, muted, markedUnread });
+    this.#synchronizer.predict(conversation, { preferences: { pinned, muted, markedUnread } });
   }
 
   /** Call it on each keystroke: it sends at most every 3 s. Returns false if this client is offline. */
@@ -374,6 +383,8 @@ export class Messaging extends Session {
       const { conversation, mid } = event[1];
       if (mid <= (this.#synchronizer.list.get(conversation)?.clearedMid ?? 0)) return undefined;
     }
+    // Only the server knows the position of a mention that an edit adds.
+    if (event[0] === "edited" && mentionsAccount(event[1], this.account)) this.#synchronizer.invalidate();
     if (event[0] !== "edited" || !event[1].extend?.[CONTENT_WITHHELD]) {
       return this.e2ee ? this.e2ee.messages.decryptEvent(event) : event;
     }
@@ -381,6 +392,7 @@ export class Messaging extends Session {
     try {
       const message = await this.fetchMessage(conversation, mid);
       if (!message) return undefined;
+      if (message.addedMentions) this.#synchronizer.invalidate();
       const { editedAt: timestamp = event[1].timestamp, editedAtNs: timestampNs = event[1].timestampNs } = message;
       return ["edited", { ...toEdit(message), timestamp, timestampNs }];
     } catch (error) {

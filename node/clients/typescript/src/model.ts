@@ -57,6 +57,11 @@ export interface Content {
   attachment?: { id: string };
   /** The IDs of at most 50 accounts, or all members. The server sees them also in an encrypted conversation. */
   mentions?: string[] | "everyone";
+  /**
+   * Only in an edit: those that its text mentions and `mentions` does not. Each edit replaces them, and marks them as
+   * unseen again.
+   */
+  addedMentions?: string[] | "everyone";
   /** Set if the sender has copied the message from another conversation. */
   forwarded?: boolean;
 }
@@ -100,10 +105,13 @@ export interface GrowingMessage extends Pick<Message, "conversation" | "from" | 
   hasGap: boolean;
 }
 
+/** The fields that an edit replaces. */
+export type EditedContent = Pick<Content, "text" | "data" | "extend" | "addedMentions">;
+
 /** The new content of the message `mid`. Of several edits, the one with the latest timestamp applies. */
 export type Edit = Pick<
   Message,
-  "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | "text" | "data" | "extend" | keyof Protection
+  "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | keyof EditedContent | keyof Protection
 >;
 
 /** One account's reaction to a message. The one with the latest timestamp applies. */
@@ -251,6 +259,7 @@ const Key = {
   MediaType: "tim.attachment_type",
   Size: "tim.attachment_size",
   Mentions: "tim.mentions",
+  AddedMentions: "tim.added_mentions",
   Forwarded: "tim.forwarded",
   Bot: "tim.bot",
   Deleted: "tim.deleted",
@@ -263,25 +272,37 @@ const EVERYONE = "*";
 const MENTIONS_MAX = 50;
 const ID_LENGTH_MAX = 64;
 
-const toAccounts = (list: string) => list.split(",", MENTIONS_MAX).filter(({ length }) => length <= ID_LENGTH_MAX);
+type Mentions = NonNullable<Content["mentions"]>;
 
-/** Whether another account has mentioned `account` in this message, by its ID or as one of everyone. */
-export const mentionsAccount = ({ from, mentions }: Pick<Message, "from" | "mentions">, account: string): boolean =>
-  from !== account && (mentions === "everyone" || Boolean(mentions?.includes(account)));
+const toMentions = (list: string): Mentions =>
+  list === EVERYONE ? "everyone" : list.split(",", MENTIONS_MAX).filter(({ length }) => length <= ID_LENGTH_MAX);
 
-/** Returns `extend` with `mentions` and `forwarded`, which it holds in both plain and encrypted messages. */
-export function toExtend({ extend, mentions = [], forwarded }: Content): Content["extend"] {
-  const accounts = mentions === "everyone" ? EVERYONE : mentions.join();
-  if (accounts) extend = { ...extend, [Key.Mentions]: accounts };
+/** Whether another account has mentioned `account` in this message or its latest edit, by its ID or as one of everyone. */
+export const mentionsAccount = (
+  { from, mentions, addedMentions }: Pick<Message, "from" | "mentions" | "addedMentions">,
+  account: string,
+): boolean =>
+  from !== account && [mentions, addedMentions].some((each) => each === "everyone" || each?.includes(account));
+
+/** Returns `extend` with the mentions and `forwarded`, which it holds in both plain and encrypted messages. */
+export function toExtend({ extend, mentions, addedMentions, forwarded }: Content): Content["extend"] {
+  const add = (key: string, value: Mentions = []) => {
+    if (value.length > 0) extend = { ...extend, [key]: value === "everyone" ? EVERYONE : value.join() };
+  };
+  add(Key.Mentions, mentions);
+  add(Key.AddedMentions, addedMentions);
   return forwarded ? { ...extend, [Key.Forwarded]: "1" } : extend;
 }
 
 /** The inverse of `toExtend`. */
-export function fromExtend(keys: Content["extend"] = {}): Pick<Content, "extend" | "mentions" | "forwarded"> {
-  const { [Key.Mentions]: accounts, [Key.Forwarded]: forwarded, ...extend } = keys;
+export function fromExtend(
+  keys: Content["extend"] = {},
+): Pick<Content, "extend" | "mentions" | "addedMentions" | "forwarded"> {
+  const { [Key.Mentions]: accounts, [Key.AddedMentions]: added, [Key.Forwarded]: forwarded, ...extend } = keys;
   return {
     extend: Object.keys(extend).length > 0 ? extend : undefined,
-    ...(accounts && { mentions: accounts === EVERYONE ? "everyone" : toAccounts(accounts) }),
+    ...(accounts && { mentions: toMentions(accounts) }),
+    ...(added && { addedMentions: toMentions(added) }),
     ...(forwarded === "1" && { forwarded: true }),
   };
 }
@@ -376,7 +397,8 @@ export const toProfile = (wire: Profile): Profile => ({
 export function toEdit(message: Message): Edit {
   const { conversation, from, mid, timestamp, timestampNs, text, data, extend, encrypted, unreadable } = message;
   const protection = { ...(encrypted && { encrypted }), ...(unreadable && { unreadable }) };
-  return { conversation, from, mid, timestamp, timestampNs, text, data, extend, ...protection };
+  const added = message.addedMentions && { addedMentions: message.addedMentions };
+  return { conversation, from, mid, timestamp, timestampNs, text, data, extend, ...added, ...protection };
 }
 
 export function toReactionChange({

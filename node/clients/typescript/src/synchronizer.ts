@@ -100,8 +100,11 @@ export class Synchronizer {
   }
 
   edited(conversation: Conversation, mid: number): void {
+    const { preview, unseenMentions } = this.list.get(conversation) ?? {};
+    // The edit may have removed a mention that an earlier one added.
+    const wasMention = unseenMentions?.some((each) => each.mid === mid);
     // A running sync may return this message as the preview, from before the edit.
-    if (this.#isRunning || mid >= (this.list.get(conversation)?.preview?.mid ?? Infinity)) this.invalidate();
+    if (this.#isRunning || wasMention || mid >= (preview?.mid ?? Infinity)) this.invalidate();
   }
 
   read(conversation: Conversation, account: string, mid: number, me: string): void {

@@ -56,6 +56,25 @@ test("a timeline opens at an old message, pages both ways, and returns to the ne
   await shows(34, 41, false);
 });
 
+test("markRead covers a mention that an edit has added, and clears the mark of markUnread", async (context) => {
+  const { messenger, socket, sent, timeline } = await open(context, memoryStorage());
+  const entry = { key: "k", peer: "bob", timestamp: 1, preview: wire(2), readMid: 2, unseenMentions: [{ mid: 1, readMid: 3 }] };
+  serve(socket, {
+    history: historyOf([1, 2]),
+    conversations: () => ({ token: "t", conversations: [entry] }),
+    read: () => ({}),
+    preferences: () => ({}),
+  });
+  await until(messenger.conversations, ({ length }) => length === 1);
+  await until(timeline, ({ isCurrent }) => isCurrent);
+  await Promise.all([timeline.markRead(), timeline.markUnread()]);
+  await until(messenger.conversations, ([{ markedUnread, unseenMentions }]) => markedUnread && !unseenMentions);
+  await timeline.markRead(0);
+  await until(messenger.conversations, ([{ markedUnread }]) => !markedUnread);
+  const changes = sent(98).map((body) => JSON.parse(body)).filter(({ op }) => op === "read" || op === "preferences");
+  assert.deepEqual(changes.map(({ mid, markedUnread }) => mid ?? markedUnread), [3, true, false]);
+});
+
 test("quotes and pins outside the window follow edits and erasures", async (context) => {
   const { socket, timeline, deliver } = await open(context, memoryStorage(), { pageMessages: 2 });
   const pinned = [3];

@@ -149,6 +149,28 @@ test("thousands of events between two syncs lose no prediction", async (context)
   assert.deepEqual(counts(), [25, 3]);
 });
 
+test("an unseen mention outlasts later and own messages, until a read covers it", async (context) => {
+  const { respond, advance, nextSyncIn, sync } = await setUp(context);
+  const unseen = () => sync.list.get(A).unseenMentions?.map(({ mid }) => mid);
+  const byEdit = { mid: 1, readMid: 3 };
+  await respond({ conversations: [item("a", 2, { unseenMentions: [byEdit] })], token: "1" });
+  sync.message(mention("a", 4), "me");
+  for (let mid = 5; mid <= 10_004; mid++) sync.message(message("a", mid, mid % 1000 ? "a" : "me"), "me");
+  sync.read(A, "me", 2, "me");
+  assert.deepEqual(unseen(), [1, 4]);
+  await advance(60_000);
+  await respond({ conversations: [item("a", 10_004, { unseenMentions: [byEdit, { mid: 4, readMid: 4 }] })], token: "2" });
+  const { items } = sync.list;
+  sync.message(mention("a", 4), "me");
+  assert.equal(sync.list.items, items);
+  sync.edited(A, 1);
+  assert.equal(nextSyncIn(), 300);
+  sync.read(A, "me", 3, "me");
+  assert.deepEqual(unseen(), [4]);
+  sync.rewound();
+  assert.equal(unseen(), undefined);
+});
+
 test("a sync that covers the events during it needs no second one, unless one is an edit", async (context) => {
   const { respond, advance, nextSyncIn, sync } = await setUp(context);
   sync.message(message("a", 1), "me");

@@ -1,7 +1,7 @@
 // The stored requests of which only the latest matters: each conversation's read position, and the push registration.
 
 import { backoffMs } from "../backoff.ts";
-import type { ConversationSummary, PushInfo } from "../extension.ts";
+import { type ConversationSummary, type PushInfo, unseenAfter } from "../extension.ts";
 import type { Conversation } from "../model.ts";
 import type { Chat } from "./chat.ts";
 import type { Context } from "./context.ts";
@@ -12,6 +12,8 @@ export interface ReadRecord {
   conversation: Conversation;
   mid: number;
   rewindEpoch: number;
+  /** Set if it also clears `markedUnread`, which the server does only for a position that advances. */
+  clearsMark?: boolean;
 }
 
 export interface PushRecord {
@@ -34,6 +36,8 @@ export class Deferred {
   #push?: PushRecord;
   /** The positions that the server does not have yet. `shown` is the list's entry `listed` with that position. */
   #reads = new Map<Chat, { record: ReadRecord; listed?: ConversationSummary; shown?: ConversationSummary }>();
+  /** The first attempt to send each conversation's latest position. */
+  #sent = new WeakMap<Chat, Promise<void>>();
   /** By storage key. */
   #tasks = new Map<string, Task>();
 
@@ -51,13 +55,20 @@ export class Deferred {
   }
 
   async markRead(chat: Chat, mid: number): Promise<void> {
-    const [{ conversation, rewindEpoch }, known] = [chat, this.#reads.get(chat)?.record];
-    if (known?.rewindEpoch === rewindEpoch && known.mid >= mid) return;
-    const record = { conversation, mid, rewindEpoch };
+    const [{ conversation, rewindEpoch, summary }, pending] = [chat, this.#reads.get(chat)?.record];
+    const [known, clearsMark] = [pending?.rewindEpoch === rewindEpoch ? pending : undefined, summary?.markedUnread];
+    if (known && known.mid >= mid && (known.clearsMark || !clearsMark)) return;
+    const record = { conversation, mid: Math.max(mid, known?.mid ?? 0), rewindEpoch, clearsMark };
     this.#host.store.set(Key.read(chat.id), record);
     const sent = this.#sendRead(chat, record);
+    this.#sent.set(chat, sent);
     this.#host.changed(chat);
     await Promise.all([sent, this.#host.store.flush()]);
+  }
+
+  /** Resolves once no first attempt to send the conversation's read position is in flight. */
+  async readSent(chat: Chat): Promise<void> {
+    await this.#sent.get(chat)?.catch(() => {});
   }
 
   /** Returns the conversation's entry in the list, as it will be once the server has its read position. */
@@ -65,9 +76,16 @@ export class Deferred {
     const [{ summary: listed }, read] = [chat, this.#reads.get(chat)];
     if (!listed || read?.record.rewindEpoch !== chat.rewindEpoch) return listed;
     if (read.listed !== listed) {
-      const { mid } = read.record;
+      const { mid, clearsMark } = read.record;
+      const marks = {
+        unseenMentions: unseenAfter(listed.unseenMentions, mid),
+        ...(clearsMark && { markedUnread: undefined }),
+      };
       const counts = mid >= (listed.preview?.mid ?? 0) && { unread: 0, mentions: 0 };
-      Object.assign(read, { listed, shown: { ...listed, ...counts, readMid: Math.max(listed.readMid, mid) } });
+      Object.assign(read, {
+        listed,
+        shown: { ...listed, ...counts, ...marks, readMid: Math.max(listed.readMid, mid) },
+      });
     }
     return read.shown;
   }
@@ -113,7 +131,9 @@ export class Deferred {
     return this.#start(Key.read(chat.id), async () => {
       try {
         // After a rewind, its `mid` may name an unread message.
-        if (record.rewindEpoch === client.rewindEpoch) await client.markRead(chat.conversation, record.mid);
+        if (record.mid && record.rewindEpoch === client.rewindEpoch)
+          await client.markRead(chat.conversation, record.mid);
+        if (record.clearsMark) await client.setPreferences(chat.conversation, { markedUnread: false });
       } catch (error) {
         // A refusal, as after leaving a room, leaves nothing to do.
         if (isTransient(error) || client.state === "closed") throw error;

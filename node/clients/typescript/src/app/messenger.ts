@@ -4,7 +4,7 @@ import { toAccount } from "../address.ts";
 import type { Client } from "../client.ts";
 import type { State } from "../connection.ts";
 import { Code, isOutage, TimError } from "../errors.ts";
-import type { HistoryMessage } from "../extension.ts";
+import type { HistoryMessage, MentionOptions, MentionPage } from "../extension.ts";
 import type { Conversation, Profile, Room } from "../model.ts";
 import { cancellable } from "../platform.ts";
 import { endSignOn, type SignOnLogout } from "../sign_on.ts";
@@ -207,6 +207,11 @@ export class Messenger {
   /** Finds the stored messages, also encrypted ones, that have each word in their text or file name. Newest first. */
   search(text: string, options?: LocalSearchOptions): Promise<HistoryMessage[]> {
     return this.#search.find(text, options);
+  }
+
+  /** Returns a page of the messages that mention this account, from the server. It needs a connection. */
+  mentions(options?: MentionOptions): Promise<MentionPage> {
+    return this.#client.ifOnline(() => this.#client.mentions(options));
   }
 
   /** Reports a message, an account or a room to the administrators. It needs a connection. */

@@ -124,6 +124,7 @@ export class Outbox {
       replyTo,
       attachment,
       mentions,
+      addedMentions: fields.addedMentions,
       forwarded,
     };
     const copy = file && (await copyFile(file, settings.keep === "all"));
@@ -311,10 +312,10 @@ export class Outbox {
   }
 
   async #sendChange({ chat, item }: Entry, change: Change): Promise<void> {
-    const [{ client }, { id = "", replyTo: mid, text, data, extend }] = [this.#host, item];
+    const [{ client }, { id = "", replyTo: mid, text, data, extend, addedMentions }] = [this.#host, item];
     if (mid === undefined) throw new Error(TARGET_LOST);
     if (chat.rewindEpoch !== client.rewindEpoch) throw outdatedMid();
-    await client.change(chat.conversation, change, mid, id, { text, data, extend });
+    await client.change(chat.conversation, change, mid, id, { text, data, extend, addedMentions });
     chat.state.discard(item);
   }
 

@@ -24,9 +24,10 @@ export function withQueuedChanges(items: TimelineItem[]): TimelineItem[] {
   });
 }
 
-function apply(target: TimelineItem, { change, from, text, data, extend, timestamp }: TimelineItem): TimelineItem {
+function apply(target: TimelineItem, queued: TimelineItem): TimelineItem {
+  const { change, from, text, data, extend, addedMentions, timestamp } = queued;
   if (target.state !== "sent") return target;
-  if (change === "edit") return { ...target, text, data, extend, editedAt: timestamp };
+  if (change === "edit") return { ...target, text, data, extend, addedMentions, editedAt: timestamp };
   if (change === "reaction") {
     const others = target.reactions.filter(({ account }) => account !== from);
     const own = text ? [{ account: from, text, timestamp, timestampNs: `${timestamp}000000` }] : [];

@@ -1,9 +1,10 @@
 // What an application sees of one conversation.
 
 import type { DownloadOptions } from "../attachments.ts";
+import type { Preferences } from "../extension.ts";
 import type { ForwardOptions } from "../forward.ts";
 import type { StreamOptions } from "../message_writer.ts";
-import type { Content, Conversation, Message } from "../model.ts";
+import type { Conversation, EditedContent, Message } from "../model.ts";
 import type { DraftTargets } from "./drafts.ts";
 import type { TimelineItem } from "./items.ts";
 import type { Observable } from "./observable.ts";
@@ -41,8 +42,8 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   readonly conversation: Conversation;
   /** Resolves to the message's ID once it is in the storage. From then on, its item shows the progress. */
   send(content: string | OutgoingContent, options?: SendOptions): Promise<string>;
-  /** Like the next two, it is queued as a message is, and shows at once. A string keeps `data` and `extend`. */
-  edit(mid: number, content: string | Pick<Content, "text" | "data" | "extend">): Promise<string>;
+  /** Like the next two, it is queued as a message is, and shows at once. A string replaces only the text. */
+  edit(mid: number, content: string | EditedContent): Promise<string>;
   /** An empty text removes this account's reaction. */
   react(mid: number, text: string): Promise<string>;
   revoke(mid: number): Promise<string>;
@@ -64,7 +65,10 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   loadPins(): Promise<void>;
   /** Fetches the items and receipts again, for example after this device has received its encryption keys. */
   refresh(): void;
-  /** Marks the messages up to `mid`, by default the last item, as read. Offline, the position is stored and sent later. */
+  /**
+   * Marks the messages up to `mid` as read, and clears `markedUnread`. Offline, both are stored and sent later.
+   * The default covers the last item, and the mentions that edits have added to the items.
+   */
   markRead(mid?: number): Promise<void>;
   /** Notifies the subscribers before it returns, so that a text field can be bound to `draft`. */
   setDraft(text: string, targets?: DraftTargets): void;
@@ -78,7 +82,9 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   burn(mid: number): Promise<void>;
   hide(): Promise<void>;
   clearHistory(): Promise<void>;
-  setPreferences(preferences: { pinned?: boolean; muted?: boolean }): Promise<void>;
+  setPreferences(preferences: Preferences): Promise<void>;
+  /** Sets the list's `markedUnread` on all devices, until the next `markRead`. */
+  markUnread(): Promise<void>;
   streamMessage(
     pieces: AsyncIterable<string> | Iterable<string>,
     options?: StreamOptions,

@@ -3,6 +3,7 @@
 import type { DownloadOptions } from "../attachments.ts";
 import { backoffMs } from "../backoff.ts";
 import { Code, isOutage, outdatedMid, TimError } from "../errors.ts";
+import type { Preferences } from "../extension.ts";
 import type { ForwardOptions } from "../forward.ts";
 import type { StreamOptions } from "../message_writer.ts";
 import type { Content, Conversation, Message } from "../model.ts";
@@ -87,8 +88,8 @@ export class TimelineView implements Timeline {
     checkMid(mid);
     const isText = typeof content === "string";
     // Without a wait, the edit keeps its place among the caller's other changes.
-    const { data, extend } = isText ? (this.#current(mid) ?? (await this.#original(mid))) : content;
-    return this.#change("edit", mid, { text: isText ? content : content.text, data, extend });
+    const { data, extend, addedMentions } = isText ? (this.#current(mid) ?? (await this.#original(mid))) : content;
+    return this.#change("edit", mid, { text: isText ? content : content.text, data, extend, addedMentions });
   }
 
   react(mid: number, text: string): Promise<string> {
@@ -173,8 +174,16 @@ export class TimelineView implements Timeline {
     return this.#client.andSync(() => this.#client.clearHistory(this.conversation));
   }
 
-  setPreferences(preferences: { pinned?: boolean; muted?: boolean }): Promise<void> {
+  setPreferences(preferences: Preferences): Promise<void> {
     return this.#client.ifOnline(() => this.#client.setPreferences(this.conversation, preferences));
+  }
+
+  markUnread(): Promise<void> {
+    return this.#client.ifOnline(async () => {
+      // A read position that arrived later would clear the mark.
+      await this.#host.deferred.readSent(this.#chat);
+      await this.#client.setPreferences(this.conversation, { markedUnread: true });
+    });
   }
 
   streamMessage(pieces: AsyncIterable<string> | Iterable<string>, options?: StreamOptions) {
@@ -207,9 +216,9 @@ export class TimelineView implements Timeline {
       await chat.update(() => readSystemMessages(chat, given ?? Infinity));
       return this.#host.store.flush();
     }
-    const mid = given ?? this.#window.items.filter(({ state }) => state === "sent").at(-1)?.mid;
-    const { readMid = 0, unread = 0 } = chat.summary ?? {};
-    if (mid && (mid > readMid || unread > 0)) await this.#host.deferred.markRead(chat, mid);
+    const mid = given ?? this.#endOfItems;
+    const { readMid = 0, unread = 0, markedUnread } = chat.summary ?? {};
+    if (markedUnread || (mid && (mid > readMid || unread > 0))) await this.#host.deferred.markRead(chat, mid);
   }
 
   setDraft(text: string, targets?: DraftTargets): void {
@@ -262,6 +271,13 @@ export class TimelineView implements Timeline {
     }
     this.#snapshot.changed();
     void this.#fetch();
+  }
+
+  /** The read position that covers the items. That of an edit also covers all earlier messages, so it needs the newest. */
+  get #endOfItems(): number {
+    const mids = this.#window.items.filter(({ state }) => state === "sent").map(({ mid }) => mid);
+    const unseen = (!this.#window.hasNewer && this.#chat.summary?.unseenMentions) || [];
+    return Math.max(mids.at(-1) ?? 0, ...unseen.map(({ mid, readMid }) => (mids.includes(mid) ? readMid : 0)));
   }
 
   get #client() {
