@@ -1,16 +1,11 @@
-import { existsSync } from "node:fs";
-import { delimiter, resolve } from "node:path";
 import { defineConfig } from "@playwright/test";
+import { findProgram } from "./support/programs.ts";
 
 /** Finds an installed browser. Playwright's own download is not used. */
 function findChromium(): string {
   const chosen = process.env.TIM_TEST_CHROMIUM;
   // The headless shell needs half the CPU time.
-  const names = chosen ? [chosen] : ["chromium-headless-shell", "chromium"];
-  const directories = (process.env.PATH ?? "").split(delimiter);
-  const file = names.flatMap((name) => directories.map((directory) => resolve(directory, name))).find(existsSync);
-  if (!file) throw new Error(`${names[0]} not found: run e2e/install-prerequisites, or set TIM_TEST_CHROMIUM`);
-  return file;
+  return chosen ? findProgram(chosen) : findProgram("chromium-headless-shell", "chromium");
 }
 
 export default defineConfig({

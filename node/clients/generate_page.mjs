@@ -47,11 +47,14 @@ const STAND_INS = {
   "client.ts ./search.ts": "conversations/lazy_search.ts",
   "client.ts ./message_writer.ts": "shared/unused.ts",
   "messaging.ts ./transfers.ts": "media/lazy_transfers.ts",
+  "messaging.ts ./encrypted_files.ts": "media/lazy_encrypted_files.ts",
+  "index.ts ./call_signals.ts": "shared/unused.ts",
   "index.ts ./names.ts": "shared/unused.ts",
   "index.ts ./recovery.ts": "shared/unused.ts",
   "index.ts ./sign_on.ts": "shared/unused.ts",
   "app/messenger.ts ../sign_on.ts": "account/lazy_sign_on.ts",
   "app/messenger.ts ./local_search.ts": "shared/unused.ts",
+  "app/chats.ts ./events.ts": "shared/unused.ts",
   "app/chats.ts ./media_cache.ts": "shared/unused.ts",
 };
 const MINIFIED = /** @type {const} */ ({ minify: true, target: "es2023", format: "esm", charset: "utf8" });

@@ -3,7 +3,19 @@
 import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
-import { actOn, choose, createRoom, message, openDetails, pick, press, say, setStatus, users } from "./steps.ts";
+import {
+  actOn,
+  choose,
+  createRoom,
+  message,
+  openDetails,
+  pick,
+  press,
+  reload,
+  say,
+  setStatus,
+  users,
+} from "./steps.ts";
 
 const config = `
   [directory]
@@ -58,6 +70,28 @@ test("the page omits the erasures that the server forbids", async ({ open, logIn
   await alice.hides("#delete-account");
 });
 
+test("New chat omits what the server's settings make useless", async ({ open }) => {
+  const [alice] = await users(open, ["alice"]);
+  async function offers(...labels: string[]): Promise<void> {
+    await expect(alice.at("#find")).toBeVisible();
+    await press(alice, "New chat");
+    await expect(alice.at(".menu .options button")).toHaveText(["Find people and rooms", ...labels]);
+  }
+  await offers(
+    "Create a room",
+    "Hidden chats",
+    "Invite a private contact",
+    "Accept a private invitation",
+    "Live drawing",
+  );
+  await alice.page.route("**/chat/about", async (route) => {
+    const about = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...about, privateContacts: false, virtualRooms: false, assignedReach: true } });
+  });
+  await reload(alice);
+  await offers("Hidden chats");
+});
+
 test("a colleague who becomes unlisted goes offline in an open chat", async ({ open }) => {
   const [alice, bob] = await users(open);
   await setStatus(bob, "at lunch");
@@ -65,6 +99,9 @@ test("a colleague who becomes unlisted goes offline in an open chat", async ({ o
   await alice.click(".results button", "bob");
   await pick(alice, "Send a message");
   await alice.shows("#peer-state", "at lunch");
+  await openDetails(alice);
+  await alice.shows("#actions button", "Encrypt this chat");
+  await press(alice, "Close details");
 
   await press(bob, "Account and settings");
   await bob.at("#listed").uncheck();

@@ -60,7 +60,7 @@ test("a room is made from contacts, and has Markdown, mentions and emoji", async
   await press(alice, "Add a member");
   await expect(alice.at(".contacts .name")).toHaveText(["noor", "omar"]);
   await friend("omar").check();
-  await alice.enter(".contacts [type=search]", "NO");
+  await alice.page.getByLabel("Name or address").fill("NO");
   await expect(alice.at(".contacts .name")).toHaveText(["noor"]);
   await friend("noor").check();
   expect(await alice.accessibilityViolations()).toEqual([]);

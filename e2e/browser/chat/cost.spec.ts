@@ -7,7 +7,7 @@ const { attachments, messageView } = await load("thread/message_view.js");
 const { markup } = await load("text/formatting.js");
 const { textView } = await load("text/text_view.js");
 const { element, render, setText } = await load("shared/dom.js");
-const format = await load("shared/format.js");
+const { around } = await load("conversations/snippet.ts");
 await Promise.all([attachments.load(), markup.load()]);
 
 /** `scanned` counts the characters that are given to regular expressions or serialised. */
@@ -123,7 +123,7 @@ function view(text: string, reactionCount = 2) {
   const chat = {
     me: "me",
     author: (account: string) => account,
-    people: { subject: (id: string) => ({ id, name: id }), publicName: () => "al", profile() {} },
+    people: { subject: (id: string) => ({ id, name: id }), aliases: () => ["al"], profile() {} },
     thread: () => ({ snapshot: { pins: [] }, expanded: new Set(), timeline: { lookUp: () => item } }),
   };
   const host = { chat, conversation: { room: "room" }, stay() {} };
@@ -233,7 +233,7 @@ test("other text is clipped on its way into the DOM, and a search result is pars
     });
     const isClipped = ({ textContent }: FakeNode) => textContent.length < 4200 && !LONG_RUN_OF_MARKS.test(textContent);
     expect(targets.map(isClipped), label(text)).toEqual([true, true, true]);
-    const { scanned } = measure(() => expect(format.around(`${text} Needle ${text}`, "needle")[1]).toBe("Needle"));
+    const { scanned } = measure(() => expect(around({ text: `${text} Needle ${text}` }, "needle")[1]).toBe("Needle"));
     expect(scanned, label(text)).toBeLessThan(text.length + 10_000);
   }
 });

@@ -49,13 +49,14 @@ const test = base.extend<{ company: Company }>({
     const cwd = mkdtempSync(join(tmpdir(), "first-day-"));
     const manifest = extract(guide, /```yaml\n(.*?)```/s)
       .replace("https://id.example.org", provider.issuer)
-      .replace("/path/to", cwd)
+      .replaceAll("/path/to", cwd)
       // The default port may be in use.
       .replace("spec:", `spec:\n  listeners: [{name: client, port: ${port}}, {name: admin, port: ${adminPort}}]`)
       .replace(/recheck_seconds: \d+/, "recheck_seconds: 2");
     writeFileSync(join(cwd, "company.yaml"), manifest);
     writeFileSync(join(cwd, "client-secret"), `${CLIENT_SECRET}\n`);
-    const up = spawn(cluster.cli, extract(guide, /```sh\ntim (.*)/).split(" "), { cwd, env: { HOME: cwd } });
+    execFileSync("sh", ["-c", extract(guide, /```sh\n(\(umask .*)/)], { cwd });
+    const up = spawn(cluster.cli, extract(guide, /\ntim (up .*)/).split(" "), { cwd, env: { HOME: cwd } });
     const exit = once(up, "exit");
     let output = "";
     for (const stream of [up.stdout, up.stderr]) stream.on("data", (text) => (output += text));
@@ -210,7 +211,16 @@ async function tellNamesakesApart({ provider }: Company, bob: Tab, carol: Tab): 
   await reload(carol);
   const { name } = provider.user("carol");
   provider.user("carol").name = "Alice Martin";
-  await expect(message(bob, "I am Carol").locator(".author")).toHaveText(/Alice Martin #/);
+  await expect(message(bob, "I am Carol").locator(".author")).toHaveText("Alice Martin (carol@example.org)");
+  await bob.at("textarea").fill("@");
+  await expect(bob.at("#suggestions bdi")).toHaveText([/alice@example.org/, /carol@example.org/, "everyone"]);
+  await look(bob, "suggestions");
+  await bob.enter("textarea", "@caro");
+  await bob.enter(null, "and @alice: hello");
+  await expect(message(carol, ": hello").locator(".mention")).toHaveText([
+    "@Alice Martin (carol@example.org)",
+    "@alice",
+  ]);
   await press(bob, named("Find people and rooms"));
   await search(bob, "alice");
   for (const user of ["alice", "carol"]) {
@@ -321,6 +331,17 @@ async function leave({ admin, provider, logs, openConsole }: Company, alice: Tab
   await alice.shows(".person [role=status]", named("deactivated"));
   await look(alice, "deactivated");
   await pick(alice, "Close");
+  await alice.at("textarea").fill("@car");
+  await alice.shows("#suggestions li", "deactivated · carol@example.org");
+  await alice.at("textarea").clear();
+  await press(alice, "Details");
+  await expect(alice.at("#members .titles")).toHaveText([
+    /Alice.*Owner/,
+    /Bob.*bob@example.org/,
+    /Carol.*\(deactivated\)/,
+  ]);
+  await look(alice, "members");
+  await press(alice, "Close details");
   await openAccount(admin, "小明");
   await admin.shows(".facts", /carol@example.org.*Deactivated/);
   expect(logs()).toMatch(/staff:alice@example.org.*resolve_report/);

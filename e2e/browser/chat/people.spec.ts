@@ -45,9 +45,10 @@ test.describe("with the people directory", () => {
     await alice.shows("#peer-state", "friend request sent");
     expect(alice.page.url()).toContain(bob.account);
 
-    await startNew(alice, "Join a room");
+    await startNew(alice, "Find people and rooms");
     await expect(names(alice, "Open rooms")).toHaveText(["Book club"]);
     await names(alice, "Open rooms").click();
+    await pick(alice, "Join");
     await alice.shows("#peer-state", "2 members");
 
     await startNew(alice, "Create a room");
@@ -58,6 +59,19 @@ test.describe("with the people directory", () => {
     await alice.saveScreenshot("create-room");
     await pick(alice, "Create");
     await alice.shows("#conversation .titles", /Plans.*2 members/);
+
+    await openDetails(alice);
+    await alice.hides("#details-id");
+    await press(alice, "Add a member");
+    await expect(alice.at("dialog[open] input:not([type=checkbox])")).toHaveCount(1);
+    await alice.page.getByLabel("Name or address").fill("meyer");
+    await expect(names(alice, "People")).toHaveCount(2);
+    await pick(alice, "Add");
+    await alice.shows("dialog .error", "Choose one of the results.");
+    await alice.review("add-member");
+    await names(alice, "People").first().click();
+    await pick(alice, "Add");
+    await expect(alice.at("#members .titles > :first-child")).toHaveText(["alice (you)", MARKUP, /^Bob Meyer/]);
 
     await press(alice, "Account and settings");
     await alice.at("#listed").uncheck();

@@ -1,7 +1,7 @@
 // The page shows what the server has decided about a message, and whether it can reach the server.
 
 import { once } from "node:events";
-import { writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
@@ -40,6 +40,15 @@ base("an error with a cause of its own is not described by its context", async (
   for (const context of ["direct", "friend", "room"]) {
     expect(described(4105, "TIM-P129 refused: why", context)).toBe("Refused: why (4105 TIM-P129)");
   }
+  const table = await readFile(new URL("../../../node/service/src/error/reasons.rs", import.meta.url), "utf8");
+  const rules = [...table.matchAll(/(?:rule|object)\(\s*"\w+",\s*"((?:[^"\\]|\\.)+)",\s*"((?:[^"\\]|\\.)+)"/gs)];
+  expect(rules.length).toBeGreaterThan(30);
+  for (const [, cause, remedy] of rules) {
+    expect(described(4105, `TIM-P109 ${cause}: ${remedy}`, "room")).not.toMatch(/command|rtype|\w_\w|accounts\./);
+  }
+  expect(described(4104, "TIM-P104 room: not valid; use n from the response to command 41 with rtype 8", "room")).toBe(
+    "Room: not valid (4104 TIM-P104)",
+  );
   expect(described(4105, "TIM-P109 not friends", "direct")).toMatch(/^Only friends/);
   expect(described(4105, "TIM-P106 blocked", "login")).toMatch(/^The name or password/);
   expect(described(5104, "TIM-P103 too fast", "direct")).toMatch(/^The server is busy/);

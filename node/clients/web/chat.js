@@ -9,7 +9,16 @@ import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
 import { isNetworkId, mentionsAccount } from "@timcluster/client";
-import { byRecency, contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
+import {
+  byRecency,
+  contactOf,
+  isLocal,
+  isPrivate,
+  keyOf,
+  mentionCount,
+  SYSTEM,
+  unlisted,
+} from "./conversations/summaries.js";
 import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
@@ -101,6 +110,7 @@ export class Chat {
     area.onSaved = () => void (this.#unsent.length > 0 && redraw());
     on("changed", ({ conversation }) => this.#refreshHidden(conversation));
     on("message", (message) => this.#received(message));
+    on("edited", (edit) => mentionsAccount(edit, this.me) && this.announce(edit));
     // Later deliveries wait until the code has loaded, so it misses none of the call's signals.
     client.on(
       "message",
@@ -142,10 +152,17 @@ export class Chat {
     return isNetworkId(this.me);
   }
 
+  /** Whether users have to exchange IDs, because they cannot find people and rooms by name. */
+  get needsIds() {
+    return !this.directory?.enabled;
+  }
+
   /** The number of unread messages and open requests. */
   get news() {
-    return this.conversations.reduce((sum, { conversation, contact, invited, muted, unread, mentions }) => {
-      const count = contact === "incoming" || invited ? 1 : muted ? mentions : unread;
+    return this.conversations.reduce((sum, summary) => {
+      const { conversation, contact, invited, muted, unread, markedUnread } = summary;
+      const isRequest = contact === "incoming" || invited;
+      const count = isRequest ? 1 : Math.max(muted ? 0 : unread, mentionCount(summary), markedUnread ? 1 : 0);
       return sum + count + this.applicants.of(conversation.room).length;
     }, 0);
   }
@@ -231,6 +248,11 @@ export class Chat {
     if (account === this.me) return { id: account, name: t`Notes to self`, symbol: "bookmark" };
     if (account === SYSTEM) return { id: account, name: t`System`, symbol: "info" };
     return { ...this.people.subject(account), online: this.people.online.has(account) };
+  }
+
+  /** @param {ConversationSummary} summary @param {string} text @param {(name: string) => boolean} matchesName */
+  isNamed(summary, text, matchesName) {
+    return matchesName(this.subject(summary).name) || this.people.hasHandle(summary.conversation.account ?? "", text);
   }
 
   /** For a private contact, await `loadPrivate` first. @param {Conversation} conversation @returns {Thread} */

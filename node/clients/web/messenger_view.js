@@ -8,7 +8,7 @@ import { excerpt } from "./shared/format.js";
 import { t } from "./shared/i18n.js";
 import { listView } from "./conversations/list_view.js";
 import { clearHash, hashOf, parameter, select, selected } from "./shared/navigation.js";
-import { loaded, panels, privateForms } from "./on_demand.js";
+import { loaded, panels, privateForms, search } from "./on_demand.js";
 import { hasPush, subscribe } from "./account/push.js";
 import { isMeantAsAddress, isNetworkId } from "@timcluster/client";
 import { ThreadView } from "./thread/thread_view.js";
@@ -43,7 +43,7 @@ export function messengerView(chat, login, signal, network) {
   const logo = find(byId("masthead"), "img", HTMLElement).cloneNode();
   byId("brand").append(logo, element("span", { className: "name" }, pageName()));
   const drawList = listView(chat, network?.other);
-  /** @type {{conversation: Conversation, view: ThreadView, wasListed?: boolean} | undefined} */
+  /** @type {{conversation: Conversation, mid: number, view: ThreadView, wasListed?: boolean} | undefined} */
   let open;
   /** @type {DetailsView | undefined} */
   let details;
@@ -54,6 +54,8 @@ export function messengerView(chat, login, signal, network) {
     const forms = all.forms(chat, Boolean(network));
     details = new all.DetailsView(chat, forms);
     all.callButton(chat, signal);
+    all.chatShortcuts(signal);
+    all.offerNotifications(chat);
     return { ...all, ...forms, showSettings: all.settingsView(chat, login, network?.address, signal) };
   });
   /** @param {(parts: NonNullable<Awaited<typeof ready>>) => unknown} use */
@@ -70,6 +72,12 @@ export function messengerView(chat, login, signal, network) {
       draw();
       return void attempt(switchSession());
     }
+    const by = parameter("by");
+    if (conversation && by && by !== chat.me) {
+      const isMine = conversation.account === chat.me;
+      if (!isMine) toast(t`This link leads to a chat between other people.`);
+      return location.replace(isMine ? `${hashOf({ account: by })}&mid=${mid}` : "#");
+    }
     if (conversation && isPrivate(conversation) && !chat.private) {
       draw();
       return void attempt(chat.loadPrivate().then(() => signal.aborted || navigate()));
@@ -81,7 +89,7 @@ export function messengerView(chat, login, signal, network) {
       return void (mid && open.view.jumpTo(mid));
     }
     open?.view.close();
-    open = conversation && { conversation, view: new ThreadView(chat, conversation, { mid }) };
+    open = conversation && { conversation, mid, view: new ThreadView(chat, conversation, { mid }) };
     details?.show(undefined);
     if (open) byId("conversation").append(open.view.node);
     draw();
@@ -106,7 +114,10 @@ export function messengerView(chat, login, signal, network) {
     const asked = open;
     if (!asked || !(await attempt(chat.loadHidden())) || open !== asked) return;
     const summary = chat.summary(asked.conversation);
-    if (!summary.key && !chat.hidden?.includes(summary)) closeRoom();
+    const { room } = asked.conversation;
+    if (!room || summary.key || chat.hidden?.includes(summary)) return;
+    closeRoom();
+    if (!chat.isAddress) withPanels(({ joinRoom }) => joinRoom(room, asked.mid));
   }
 
   async function switchSession() {
@@ -155,9 +166,12 @@ export function messengerView(chat, login, signal, network) {
   const onClick = (id, use) => byId(id).addEventListener("click", () => withPanels(use));
   onClick("new", (parts) => parts.showNewChatMenu(chat, parts, () => attempt(drawLive())));
   onClick("account", ({ showSettings }) => showSettings());
+  onClick("show-mentions", () =>
+    loaded(import("./conversations/mentions_view.ts")).then(({ showMentions }) => showMentions(chat)),
+  );
   onClick("find", ({ showDirectory }) => showDirectory(chat, input("filter").value.trim()));
-  onClick("search-all", ({ showSearch }) => showSearch(chat, undefined, input("filter").value.trim()));
-  onClick("search", ({ showSearch }) => showSearch(chat, open?.conversation));
+  onClick("search-all", () => search(chat, undefined, input("filter").value.trim()));
+  onClick("search", () => search(chat, open?.conversation));
   onClick("all-pins", ({ showPins }) => open && showPins(chat, open.conversation));
   for (const id of ["show-details", "hide-details"]) onClick(id, toggleDetails);
   byId("latest-pin").addEventListener("click", () =>

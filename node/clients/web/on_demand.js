@@ -18,6 +18,12 @@ export const report = (...subject) =>
 /** @param {import("./chat.js").Chat} chat @param {string} account */
 export const openPerson = (chat, account) => panels().then(({ showPerson }) => showPerson(chat, account));
 
+/** @type {(...parameters: Parameters<typeof import("./conversations/search_view.js").showSearch>) => Promise<void>} */
+export const search = (...parameters) =>
+  loaded(import("./conversations/search_view.js")).then(({ showSearch }) => showSearch(...parameters));
+
+export const rareForms = () => loaded(import("./contacts/rare_forms.js"));
+
 export const privateForms = () => loaded(import("./encryption/private_forms.js"));
 
 /** @param {import("./chat.js").Chat} chat */

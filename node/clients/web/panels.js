@@ -9,7 +9,10 @@ export { compareFingerprints, prepareDevice } from "./encryption/encryption_form
 export { showDirectory } from "./contacts/directory_view.js";
 export { showPerson } from "./contacts/person_card.js";
 export { forms } from "./contacts/forms.js";
-export { showForward, showHidden, showPins, showSearch } from "./conversations/pickers.js";
+export { showForward, showHidden, showPins } from "./conversations/pickers.js";
+export { chatShortcuts } from "./conversations/shortcuts.ts";
+export { offerNotifications } from "./account/notification_offer.ts";
+export { reportStrayMentions } from "./text/stray_mentions.ts";
 export { shareLogin } from "./account/push_login.js";
 export { settingsView } from "./account/settings_view.js";
 // biome-ignore lint/style/noRestrictedImports: only lazy_forward.ts uses it, for the SDK itself

@@ -1,20 +1,20 @@
 // The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
 import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
-import { loaded, recovery } from "../on_demand.js";
+import { loaded, rareForms, recovery } from "../on_demand.js";
 import { playSound } from "./alerts.js";
 import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
 import { prepareDevice, removeKeyDevice, resetIdentity } from "../encryption/encryption_forms.js";
 import { describe } from "../shared/errors.js";
 import { dayLabel } from "../shared/format.js";
-import { editProfile } from "../contacts/forms.js";
+import { withdrawOffer } from "./notification_offer.ts";
 import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasNotifications, startNotifications, stopNotifications, supportsNotifications } from "./push.js";
 import { displayAddress } from "@timcluster/client";
 import { about, hostName, providers } from "../shared/server.js";
-import { playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
+import { declinedAccount, playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
 
 /** @import { AddressSession } from "./network.js" */
 /** @import { Chat } from "../chat.js" */
@@ -149,13 +149,16 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   function drawProfile() {
     drawAvatar(byId("my-avatar"), chat.people.subject(me));
     setText(byId("my-name"), chat.people.profile(me)?.name || name);
+    byId("my-address").hidden = !chat.needsIds;
     byId("listed-setting").hidden = !chat.directory?.enabled;
     if (!input("listed").ariaBusy) input("listed").checked = !chat.directory?.unlisted;
   }
 
   chat.watchers.add(drawProfile);
   signal.addEventListener("abort", () => chat.watchers.delete(drawProfile));
-  byId("edit-profile").addEventListener("click", () => editProfile(chat));
+  byId("edit-profile").addEventListener("click", () =>
+    rareForms().then(({ editProfile }) => editProfile(chat), report),
+  );
   byId("hosting").hidden = !chat.isAddress;
   for (const id of ["change-password", "delete-account"]) byId(id).hidden = chat.isAddress;
   // A login with the recovery key has no local account.
@@ -209,14 +212,14 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     theme.set(themes.value || undefined);
     document.documentElement.dataset.theme = themes.value;
   });
-  input("sound").checked = Boolean(playsSound.get());
   input("sound").addEventListener("change", () => {
     playsSound.set(input("sound").checked || undefined);
     if (input("sound").checked) playSound();
   });
   byId("push-setting").hidden = !supportsNotifications || chat.isAddress;
-  input("push").checked = hasNotifications(client);
   input("push").addEventListener("change", async () => {
+    declinedAccount.set(input("push").checked ? undefined : me);
+    withdrawOffer();
     await update(() => (input("push").checked ? startNotifications(client) : stopNotifications(client)))();
     input("push").checked = hasNotifications(client);
   });
@@ -241,6 +244,8 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   return () => {
     setText(state, "");
     input("status").value = chat.people.status;
+    input("push").checked = hasNotifications(client);
+    input("sound").checked = Boolean(playsSound.get());
     drawProfile();
     dialog.showModal();
     void chat.loadDirectory();

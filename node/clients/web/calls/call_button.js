@@ -7,7 +7,8 @@ import { callRecords } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { selected } from "../shared/navigation.js";
 import { calls } from "../on_demand.js";
-import { callRecord, formatDuration } from "@timcluster/client";
+// biome-ignore lint/style/noRestrictedImports: the bundle omits them from the index
+import { callRecord, formatDuration } from "../../typescript/src/call_signals.ts";
 import { about } from "../shared/server.js";
 import { savedCall } from "../shared/storage.js";
 import { isLocal } from "../conversations/summaries.js";

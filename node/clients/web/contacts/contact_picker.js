@@ -16,7 +16,7 @@ const CHOSEN_MAX = 50;
 /**
  * It follows the chat until `close`, so that names and pictures appear when they arrive.
  * @param {Chat} chat
- * @param {string} [room] Its members are not offered.
+ * @param {string} [room] Its members are not offered. The search is then its form's only field, and Enter submits.
  * @param {ReturnType<typeof import("./directory_search.js").peopleSearch>} [search] Offers people beside the friends.
  */
 export function contactPicker(chat, room, search) {
@@ -27,20 +27,25 @@ export function contactPicker(chat, room, search) {
   let friends = [];
   const present = new Set([chat.me]);
   const label = search ? t`Search people` : t`Search friends`;
-  const filter = element("input", { type: "search", placeholder: label, ariaLabel: label });
+  const isOnlyField = room !== undefined;
+  const filter = isOnlyField
+    ? element("input", { autocapitalize: "none", spellcheck: false, maxLength: 400 })
+    : element("input", { type: "search", placeholder: label, ariaLabel: label });
   const [list, state] = [element("ul"), element("p", { className: "hint", role: "status" })];
   const node = element("div", {
     className: "contacts",
     role: "group",
     ariaLabel: search ? t`People` : t`Friends`,
-    hidden: true,
+    hidden: !isOnlyField,
   });
-  node.append(filter, list, state);
+  const field = isOnlyField ? element("label", {}, chat.isAddress ? t`Address` : t`Name or address`, filter) : filter;
+  node.append(field, list, state);
 
   /** @param {string} account */
   function row(account) {
     const [avatar, name, mark] = [element("span"), element("bdi", { className: "name" }), element("span")];
-    const box = element("input", { type: "checkbox" });
+    const [handle, box] = [element("span"), element("input", { type: "checkbox" })];
+    const titles = element("span", { className: "titles" }, name, handle);
     box.addEventListener("change", () => {
       chosen[box.checked ? "add" : "delete"](account);
       draw();
@@ -49,10 +54,11 @@ export function contactPicker(chat, room, search) {
       const subject = people.subject(account);
       drawAvatar(avatar, subject);
       setText(name, subject.name);
+      setText(handle, people.handleBeside(account));
       render(mark, subject.bot, () => (subject.bot ? [botMark()] : []));
       Object.assign(box, { checked: chosen.has(account), disabled: !chosen.has(account) && chosen.size >= CHOSEN_MAX });
     }
-    return { node: element("li", {}, element("label", {}, avatar, name, mark, box)), update };
+    return { node: element("li", {}, element("label", {}, avatar, titles, mark, box)), update };
   }
 
   const drawRows = keyedList(list, (/** @type {string} */ account) => account, row);
@@ -62,14 +68,14 @@ export function contactPicker(chat, room, search) {
     const found = [...new Set([...friends, ...chosen, ...listed])]
       .filter((account) => !present.has(account))
       .map((account) => ({ account, name: people.name(account) }))
-      .filter(({ account, name }) => listed.has(account) || matches(name))
+      .filter(({ account, name }) => listed.has(account) || matches(name) || people.hasHandle(account, filter.value))
       .sort((one, other) => one.name.localeCompare(other.name));
     drawRows(found.slice(0, ROWS_MAX).map(({ account }) => account));
     const none = search?.note(t`No person found.`) ?? t`No friend found.`;
     const hasMore = found.length > ROWS_MAX || search?.canProceed;
     const hint = search?.error ?? (hasMore ? t`Search to see more.` : found.length === 0 ? none : "");
     setText(state, `${t`Selected: ${chosen.size} of at most ${CHOSEN_MAX}.`} ${hint}`);
-    node.hidden = !search && friends.every((account) => present.has(account));
+    node.hidden = !isOnlyField && !search && friends.every((account) => present.has(account));
   }
 
   async function load() {
@@ -113,7 +119,9 @@ export function contactPicker(chat, room, search) {
     draw();
   });
   // It would submit the form.
-  filter.addEventListener("keydown", (event) => event.key === "Enter" && !isComposing(event) && event.preventDefault());
+  filter.addEventListener("keydown", (event) => {
+    if (event.key === "Enter" && !isComposing(event) && !isOnlyField) event.preventDefault();
+  });
   chat.watchers.add(draw);
   load().catch((error) => {
     chat.watchers.delete(draw);
@@ -124,5 +132,5 @@ export function contactPicker(chat, room, search) {
     search?.stop();
     chat.watchers.delete(draw);
   }
-  return { node, chosen, addTo, close };
+  return { node, filter, hasResults: () => list.childElementCount > 0, chosen, addTo, close };
 }

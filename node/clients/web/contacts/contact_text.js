@@ -6,8 +6,8 @@ import { t } from "../shared/i18n.js";
 export function contactText(chat, account) {
   const { contact } = chat.summary({ account });
   if (chat.people.isDeleted(account)) return "";
-  const { bot, extend } = chat.people.profile(account) ?? {};
-  if (extend?.["tim.deactivated"]) return t`deactivated`;
+  const { bot, deactivated } = chat.people.profile(account) ?? {};
+  if (deactivated) return t`deactivated`;
   if (contact === "outgoing") return t`friend request sent`;
   // A bot needs no connection to answer.
   if (bot) return t`Bot`;

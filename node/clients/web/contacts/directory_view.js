@@ -7,7 +7,7 @@ import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
 import { peopleSearch, roomSearch } from "./directory_search.js";
 import { safeName } from "./people.js";
-import { handleOf, showPerson } from "./person_card.js";
+import { showPerson } from "./person_card.js";
 
 /** @import { OpenRoom } from "@timcluster/client" */
 /** @import { Chat } from "../chat.js" */
@@ -57,7 +57,7 @@ export const foundPeople = (chat, choose) =>
   results(chat, peopleSearch(chat), { title: t`People`, none: t`No person found.` }, ({ account }) => ({
     key: account,
     subject: chat.subject(chat.summary({ account })),
-    text: [handleOf(chat, account)],
+    text: [chat.people.profile(account)?.handle ?? ""],
     run: () => choose(account),
   }));
 
@@ -74,7 +74,7 @@ function isMember(chat, room) {
 }
 
 /** @param {Chat} chat @param {(id: string, room: OpenRoom) => unknown} choose */
-export function foundRooms(chat, choose) {
+function foundRooms(chat, choose) {
   // Without the hidden rooms, the server reports the membership when the user tries to join.
   if (!chat.hidden) chat.loadHidden().catch(() => {});
   return results(chat, roomSearch(chat), { title: t`Open rooms`, none: t`No open room found.` }, (found) => ({

@@ -1,108 +1,38 @@
-// The forms that start a conversation, add a member, or change a profile or room.
+// The forms that start a conversation or add a member.
 
-import { showForm, showSheet } from "../shared/dialogs.js";
-import { button, copyLink, drawAvatar, element, find, setText } from "../shared/dom.js";
+import { showForm } from "../shared/dialogs.js";
+import { element, find, setText } from "../shared/dom.js";
 import { prepareDevice } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
-import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { peopleSearch } from "./directory_search.js";
-import { enterRoom, foundPeople, foundRooms } from "./directory_view.js";
-import { confirmLink } from "./join_link.js";
+import { enterRoom, foundPeople } from "./directory_view.js";
 import { accountOf, UnknownName } from "./names.js";
-import { invitation } from "../shared/navigation.js";
-import { loaded } from "../on_demand.js";
-import { NAME_CHARACTERS_MAX } from "./people.js";
-import { avatarUrl } from "../media/photos.js";
+import { loaded, rareForms } from "../on_demand.js";
 import { Code, isMeantAsAddress, readAddress } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Field } from "../shared/dialogs.js" */
 
 /** @typedef {ReturnType<typeof forms>} Forms */
-
-const [HOUR, DAY] = [3600, 86_400];
-
-/**
- * Edits a name and a picture.
- * @param {{title: string, field: Field, subject: Parameters<typeof drawAvatar>[1], isLocked?: boolean}} form
- * @param {(name: string, cover: string | undefined) => Promise<unknown>} save `cover` is undefined if it is unchanged.
- */
-async function editNameAndPicture({ title, field, subject, isLocked }, save) {
-  const [avatar, problem] = [element("span"), element("p", { className: "error", role: "alert" })];
-  const picker = element("input", { type: "file", accept: "image/*", hidden: true });
-  /** @type {Promise<string | undefined> | string | undefined} */
-  let cover;
-  let shown = "";
-  /** @param {File} [file] */
-  function show(file) {
-    URL.revokeObjectURL(shown);
-    shown = file ? URL.createObjectURL(file) : "";
-    drawAvatar(avatar, { ...subject, picture: shown });
-    setText(problem, "");
-  }
-  picker.addEventListener("change", () => {
-    const [file] = picker.files ?? [];
-    if (!file) return;
-    show(file);
-    cover = avatarUrl(file).catch(() => void setText(problem, t`This browser cannot read that picture.`));
-  });
-  const remove = button(t`Remove picture`, () => {
-    [cover, picker.value] = ["", ""];
-    show();
-  });
-  const buttons = element(
-    "p",
-    { className: "buttons" },
-    button(t`Choose a picture`, () => picker.click()),
-    remove,
-  );
-  drawAvatar(avatar, subject);
-  const content = [element("div", { className: "profile" }, avatar, picker), buttons, problem];
-  if (isLocked) content.push(element("p", { className: "hint" }, t`Your name comes from your sign-on provider.`));
-  await showForm({ title, label: t`Save`, content, fields: isLocked ? [] : [field] }, async (value) =>
-    save(value(field.name), await cover),
-  );
-  URL.revokeObjectURL(shown);
-}
-
-/** @param {Chat} chat */
-export function editProfile({ client, people, me }) {
-  const field = {
-    name: "name",
-    label: t`Display name`,
-    value: people.profile(me)?.name,
-    maxLength: NAME_CHARACTERS_MAX,
-  };
-  const isLocked = Boolean(people.profile(me)?.extend?.["tim.nameLocked"]);
-  editNameAndPicture(
-    { title: t`Name and picture`, field, subject: people.subject(me), isLocked },
-    async (name, cover) => {
-      await client.updateProfile({ nickName: isLocked ? undefined : name, cover });
-      people.refresh(me);
-    },
-  );
-}
 
 /**
  * Shows a form whose first field also searches the people directory, if it is on. Choosing a result submits the form with
  * its ID as that field's value.
  * @param {Chat} chat
- * @param {{label: string, results: typeof foundPeople}} search
  * @param {Parameters<typeof showForm>[0]} form
  * @param {Parameters<typeof showForm>[1]} submit
  */
-function showSearchForm(chat, { label, results }, form, submit) {
+function showSearchForm(chat, form, submit) {
   const [first, ...others] = form.fields;
   if (!chat.directory?.enabled || !first || first.value) return showForm(form, submit);
   /** @type {string | undefined} */
   let chosen;
-  const { node, follow } = results(chat, (id) => {
+  const { node, follow } = foundPeople(chat, (id) => {
     chosen = id;
     field.form?.requestSubmit();
     chosen = undefined;
   });
-  const fields = [{ ...first, label, optional: true }, ...others];
+  const fields = [{ ...first, label: t`Name or address`, optional: true }, ...others];
   const closed = showForm({ ...form, fields, below: [node] }, async (value, show) => {
     const target = chosen ?? value(first.name);
     const hint = t`Choose one of the results.`;
@@ -142,7 +72,7 @@ export function forms(chat, hasNetwork) {
     addFriend(address = "", fingerprint = "") {
       const fields = [{ ...accountField, value: address }, ...(chat.isAddress ? [] : [textField])];
       const form = { title: t`Add a friend`, label: t`Send request`, fields, context: "friend" };
-      showSearchForm(chat, { label: t`Name or address`, results: foundPeople }, form, async (value, show) => {
+      showSearchForm(chat, form, async (value, show) => {
         const remote = hasNetwork && isMeantAsAddress(value("account")) ? readAddress(value("account")) : undefined;
         // The address's session takes over.
         if (remote && !chat.isAddress) return location.assign(`#add=${encodeURIComponent(value("account"))}`);
@@ -191,68 +121,45 @@ export function forms(chat, hasNetwork) {
         }),
       );
     },
-    joinRoom(id = "") {
-      const fields = [{ name: "room", label: t`Room ID`, value: id }, textField];
-      const form = { title: t`Join a room`, label: t`Join`, fields, context: "join" };
-      showSearchForm(chat, { label: t`Room name or ID`, results: foundRooms }, form, (value, show) =>
-        enterRoom(chat, value("room"), show, value("text")),
+    /** @param {string} [id] From a link. @param {number} [mid] The message to show afterwards. */
+    async joinRoom(id, mid) {
+      const fields = [...(id ? [] : [{ name: "room", label: t`Room ID` }]), textField];
+      const note = element("p", { dir: "auto" });
+      // The server shows a room's name only to those who may see it.
+      const draw = () => {
+        const name = chat.people.room(id ?? "")?.name;
+        setText(note, name ? t`This link leads to the room “${name}”.` : t`This link leads to a room.`);
+      };
+      chat.watchers.add(draw);
+      draw();
+      const form = { title: t`Join a room`, label: t`Join`, fields, content: id ? [note] : [], context: "join" };
+      await showForm(form, (value, show) =>
+        enterRoom(chat, id ?? value("room"), (room) => show(room, mid), value("text")),
       );
+      chat.watchers.delete(draw);
     },
-    joinByLink: (/** @type {string} */ token) => confirmLink(chat, token),
-    /** @param {string} room */
-    async createLink(room) {
-      const lifetimes = new Map([
-        [HOUR, t`1 hour`],
-        [DAY, t`1 day`],
-        [7 * DAY, t`7 days`],
-        [30 * DAY, t`30 days`],
-      ]);
-      const options = [...lifetimes].map(
-        ([seconds, text]) => new Option(text, String(seconds), false, seconds === DAY),
-      );
-      const lifetime = element("select", {}, ...options);
-      const hint = element("p", {}, t`Anyone with the link joins without approval.`);
-      const content = [hint, element("label", {}, t`Valid for`, lifetime)];
-      await showForm({ title: t`Create an invitation link`, label: t`Create`, content, fields: [] }, async () => {
-        const { token, expiresAt } = await client.createLink(room, Number(lifetime.value));
-        const link = element("input", {
-          value: invitation("link", token),
-          readOnly: true,
-          ariaLabel: t`Invitation link`,
-        });
-        const state = element(
-          "p",
-          { className: "hint", role: "status" },
-          t`Valid until ${dateAndTime.format(expiresAt)}.`,
-        );
-        const copy = button(t`Copy`, async () => setText(state, await copyLink(link.value)));
-        showSheet(t`Invitation link`, element("div", { className: "line" }, link, copy), state);
-        link.select();
-      });
-    },
+    joinByLink: (/** @type {string} */ token) =>
+      loaded(import("./join_link.js")).then(({ confirmLink }) => confirmLink(chat, token)),
+    createLink: (/** @type {string} */ room) => attempt(rareForms().then(({ createLink }) => createLink(chat, room))),
     /** @param {string} room @param {() => unknown} done */
     addMember(room, done) {
-      const fields = [{ ...accountField, optional: true }];
-      const form = { title: t`Add members`, label: t`Add`, fields, context: "member" };
+      const form = { title: t`Add members`, label: t`Add`, fields: [], context: "member" };
       withPicker(room, (picker) =>
-        showForm({ ...form, below: [picker.node] }, async (value) => {
-          const typed = value("account") ? [await addressOf(value("account"))] : [];
-          if (typed.length + picker.chosen.size === 0) throw new Error(t`Choose a friend, or enter a name or address.`);
-          await picker.addTo(room, ...typed).finally(done);
+        showForm({ ...form, below: [picker.node] }, async () => {
+          const [text, hasResults] = [picker.filter.value.trim(), picker.hasResults()];
+          const hint = hasResults ? t`Choose one of the results.` : t`Choose a friend, or enter a name or address.`;
+          // The text is a search if it has led to a choice. Otherwise it may be a login name or an address.
+          if (picker.chosen.size > 0 && (hasResults || !text)) return picker.addTo(room).finally(done);
+          if (!text) throw new Error(hint);
+          const account = await addressOf(text).catch((error) => {
+            if (!hasResults) throw error;
+            return text;
+          });
+          if (hasResults && account === text) throw new Error(hint);
+          await picker.addTo(room, account).finally(done);
         }),
       );
     },
-    /** @param {string} room */
-    editRoom(room) {
-      const summary = chat.summary({ room });
-      const field = { name: "topic", label: t`Room name`, value: summary.topic };
-      editNameAndPicture(
-        { title: t`Name and picture`, field, subject: chat.subject(summary) },
-        async (topic, cover) => {
-          await chat.apply(client.updateRoom(room, { topic, cover }));
-          chat.people.refresh(room);
-        },
-      );
-    },
+    editRoom: (/** @type {string} */ room) => attempt(rareForms().then(({ editRoom }) => editRoom(chat, room))),
   };
 }

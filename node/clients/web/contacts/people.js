@@ -9,7 +9,7 @@ import { isLocal } from "../conversations/summaries.js";
 /** @import { Profile, Room } from "@timcluster/client" */
 /** @import { Messenger, StoredValue } from "@timcluster/client/app" */
 
-/** @typedef {Pick<Profile, "bot" | "deleted" | "extend"> & Pick<Room, "mentionEveryone">} Flags */
+/** @typedef {Pick<Profile, "bot" | "deleted" | "deactivated" | "handle" | "extend"> & Pick<Room, "mentionEveryone">} Flags */
 
 const SHORT_ADDRESS = 6;
 export const NAME_CHARACTERS_MAX = 64;
@@ -28,6 +28,9 @@ const lookOf = (name) =>
 /** Removes the characters that could disturb the text around a name, and limits its length. @param {string} name */
 export const safeName = (name) =>
   [...name.replace(/[\p{Cc}\p{Bidi_C}]/gu, "").trim()].slice(0, NAME_CHARACTERS_MAX).join("");
+
+/** @param {string} name @param {string} handle */
+const withHandle = (name, handle) => `${name} (${handle})`;
 
 /** Profiles or room details, made safe to show. Each is followed from when it is first shown. */
 class Cache {
@@ -78,18 +81,16 @@ class Cache {
   }
 
   /** @param {string} id @param {Profile & Room} details */
-  #set(id, { topic = "", name: fullName = topic, nickName, cover, bot, deleted, mentionEveryone, extend }) {
-    const name = deleted ? "" : safeName(nickName || fullName);
+  #set(id, { topic = "", name: fullName = topic, nickName, cover, handle, ...flags }) {
+    const name = flags.deleted ? "" : safeName(nickName || fullName);
     const known = this.entries.get(id);
     this.entries.set(id, {
+      ...flags,
       name,
       look: lookOf(name),
       cover,
       picture: known?.picture,
-      bot,
-      deleted,
-      mentionEveryone,
-      extend,
+      handle: flags.deleted ? undefined : handle,
     });
     if (known?.cover !== cover) void this.#replacePicture(id, cover);
     this.#changed();
@@ -147,21 +148,41 @@ export class People {
     });
   }
 
-  /** Returns the name to show to this user. @param {string} account */
+  /** Returns the name to show to this user, which marks a person who has left. @param {string} account */
   name(account) {
     if (isLocal(account)) return this.contacts.get(account) ?? "…";
-    return this.#private.get(account) || this.publicName(account);
+    const name = this.#private.get(account) || this.publicName(account);
+    return this.profile(account)?.deactivated && !this.isDeleted(account) ? t`${name} (deactivated)` : name;
   }
 
-  /** Returns the display name, with part of the address if another known account has it too. @param {string} account */
+  /** Returns the display name, with the handle or part of the address if another known account has it too. @param {string} account */
   publicName(account) {
     if (this.isDeleted(account)) return t`Deleted account`;
-    const { name = "", look = "" } = this.#profiles.get(account) ?? {};
+    const { name = "", look = "", handle } = this.#profiles.get(account) ?? {};
     const address = isNetworkId(account) ? displayAddress(account) : "";
     const [start, end] = [(address || account).slice(0, SHORT_ADDRESS), address.slice(-SHORT_ADDRESS)];
-    if (!look) return account.length > SHORT_ADDRESS ? `${start}…${end}` : account;
+    if (!look) return handle ?? (account.length > SHORT_ADDRESS ? `${start}…${end}` : account);
     this.#namesakes ??= this.#countNames();
-    return (this.#namesakes.get(look) ?? 0) > 1 ? `${name} #${end || start}` : name;
+    if ((this.#namesakes.get(look) ?? 0) < 2) return name;
+    return handle ? withHandle(name, handle) : `${name} #${end || start}`;
+  }
+
+  /** Returns all that may follow `@` to mention the account. Its public name comes first. @param {string} account */
+  aliases(account) {
+    const { name = "", handle } = this.profile(account) ?? {};
+    const byHandle = handle ? [withHandle(name, handle), handle, handle.split("@")[0] ?? ""] : [];
+    return [this.publicName(account), name, ...byHandle];
+  }
+
+  /** Returns the handle to show beside the name, unless the name has it. @param {string} account */
+  handleBeside(account) {
+    const { handle = "" } = this.profile(account) ?? {};
+    return this.name(account).includes(`(${handle})`) ? "" : handle;
+  }
+
+  /** Only its start matches, because colleagues share the domain. @param {string} account @param {string} text */
+  hasHandle(account, text) {
+    return Boolean(this.profile(account)?.handle?.toLowerCase().startsWith(text.trim().toLowerCase()));
   }
 
   /** Returns the profile's own name and picture, once they have arrived. @param {string} account */
@@ -186,8 +207,9 @@ export class People {
 
   /** Returns what `drawAvatar` needs. @param {string} account */
   subject(account) {
-    const { picture, bot, deleted } = this.profile(account) ?? {};
-    return { id: account, name: this.name(account), picture, bot, symbol: deleted ? "close" : undefined };
+    const { picture, bot, deleted, deactivated } = this.profile(account) ?? {};
+    const look = deleted || deactivated ? { symbol: "close" } : { picture };
+    return { id: account, name: this.name(account), bot, ...look };
   }
 
   /** Returns a room's topic and picture, once they have arrived. @param {string} room */
@@ -215,7 +237,11 @@ export class People {
   #countNames() {
     /** @type {Map<string, number>} */
     const counts = new Map();
-    for (const { look } of this.#profiles.entries.values()) counts.set(look, (counts.get(look) ?? 0) + 1);
+    for (const { name, look, handle } of this.#profiles.entries.values()) {
+      // A name that imitates another's handle is a namesake too.
+      for (const each of handle ? [look, lookOf(withHandle(name, handle))] : [look])
+        counts.set(each, (counts.get(each) ?? 0) + 1);
+    }
     return counts;
   }
 }

@@ -12,9 +12,6 @@ import { contactText } from "./contact_text.js";
 /** @import { Chat } from "../chat.js" */
 /** @import { Action } from "../shared/dialogs.js" */
 
-/** @param {Chat} chat @param {string} account */
-export const handleOf = (chat, account) => chat.people.profile(account)?.extend?.["tim.handle"] ?? "";
-
 /** @param {Action} action */
 export const toButton = ({ label, run, danger }) => ({ key: label, label, run, className: danger ? "danger" : "" });
 
@@ -76,8 +73,9 @@ export function showPerson(chat, account, leave) {
     const subject = chat.subject(summary);
     drawAvatar(avatar, subject);
     setText(name, subject.name);
-    setText(handle, handleOf(chat, account));
+    setText(handle, people.profile(account)?.handle ?? "");
     handle.hidden = !handle.textContent;
+    address.hidden = !chat.needsIds;
     setText(state, people.isDeleted(account) ? t`This account was deleted.` : contactText(chat, account));
     const actions = [
       { label: t`Send a message`, run: write },

@@ -21,8 +21,8 @@ import { contactActions, showPerson, toButton } from "../contacts/person_card.js
 import { attempt } from "../shared/errors.js";
 import { report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
-import { deselect, invitation } from "../shared/navigation.js";
-import { mayEraseOthers } from "../shared/server.js";
+import { deselect, invitation, select } from "../shared/navigation.js";
+import { about, mayEraseOthers } from "../shared/server.js";
 import { displayAddress } from "@timcluster/client";
 import { isPrivate } from "./summaries.js";
 
@@ -35,6 +35,8 @@ import { isPrivate } from "./summaries.js";
 /** @typedef {{label: string, checked: boolean, set: (checked: boolean) => Promise<unknown>}} Switch */
 
 const MEMBERS_SHOWN_MAX = 200;
+/** Sorting needs each member's profile. */
+const MEMBERS_SORTED_MAX = 1000;
 const MUTE_SECONDS = 3600;
 /** Why a member of an encrypted room cannot read new messages. */
 const ACCESS = {
@@ -43,6 +45,8 @@ const ACCESS = {
   identityChanged: t`Fingerprint changed`,
   noKeys: t`No encryption keys`,
 };
+
+const byName = new Intl.Collator(undefined, { numeric: true });
 
 export class DetailsView {
   #chat;
@@ -115,6 +119,7 @@ export class DetailsView {
     const isBot = account !== undefined && this.#chat.people.profile(account)?.bot;
     if (!isBot) this.#botMark.remove();
     else if (!this.#botMark.isConnected) byId("details-name").after(this.#botMark);
+    byId("details-id").hidden = !this.#chat.needsIds && !isPrivate(this.#conversation);
     byId("room").hidden = room === undefined;
     if (isPrivate(this.#conversation)) {
       const { identity = "", actions = [] } = this.#chat.private?.details(this.#conversation) ?? {};
@@ -210,13 +215,20 @@ export class DetailsView {
 
   /** @param {ConversationSummary} summary @returns {Action[]} */
   #listActions({ key, conversation, preview }) {
-    const { client } = this.#chat;
+    const { client, messenger, isAddress } = this.#chat;
     const hide = this.#action(t`Hide chat`, () => client.hide(conversation).then(() => deselect(conversation)), {
       done: t`The chat is hidden until its next message.`,
     });
     const question = t`Clear this chat's history on all your devices? Others keep it. This cannot be undone.`;
     const clear = this.#action(t`Clear history`, () => client.clearHistory(conversation), { question });
-    return key ? [hide, ...(preview ? [clear] : [])] : [];
+    const markUnread = () => {
+      // The thread sends its last read position when it closes, which would clear the mark.
+      const mark = () => attempt(messenger.timeline(conversation).markUnread());
+      addEventListener("hashchange", mark, { once: true });
+      select();
+    };
+    const unread = isAddress ? [] : [{ label: t`Mark as unread`, run: markUnread }];
+    return key ? [...unread, hide, ...(preview ? [clear] : [])] : [];
   }
 
   /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */
@@ -225,7 +237,10 @@ export class DetailsView {
     if (this.#chat.isAddress) return [rename];
     if (this.#chat.keys.isEncrypted(summary))
       return account === this.#chat.me ? [] : [this.#compareAction(account), rename];
-    if (summary.contact !== "friend" && summary.contact !== "self") return [];
+    const { contact } = summary;
+    const isOpen = (this.#chat.directory ?? about).nonFriendMessages && contact !== "blocked";
+    if (contact !== "friend" && contact !== "self" && !isOpen) return [];
+    if (this.#chat.people.isDeleted(account)) return [];
     return [{ label: t`Encrypt this chat`, run: () => attempt(encryptChat(this.#chat, { account })) }];
   }
 
@@ -278,7 +293,13 @@ export class DetailsView {
     const [chat, { members, banned, founder, managers = [] }] = [this.#chat, this.#room];
     /** @param {string} account */
     const rank = (account) => (account === founder ? 2 : managers.includes(account) ? 1 : 0);
-    const shown = members.toSorted((one, other) => rank(other) - rank(one)).slice(0, MEMBERS_SHOWN_MAX);
+    const shown = members
+      .toSorted((one, other) => rank(other) - rank(one))
+      .slice(0, MEMBERS_SORTED_MAX)
+      .map((account) => ({ account, rank: rank(account), name: chat.people.name(account) }))
+      .sort((one, other) => other.rank - one.rank || byName.compare(one.name, other.name))
+      .slice(0, MEMBERS_SHOWN_MAX)
+      .map(({ account }) => account);
     this.#drawPeople.members(
       shown.map((account) => {
         const actions = rank(chat.me) > rank(account) ? this.#memberActions(room, account, encrypted) : [];
@@ -390,8 +411,8 @@ function personRow(chat, account) {
     render(mark, subject.bot, () => (subject.bot ? [botMark()] : []));
     mark.hidden = !subject.bot;
     setText(name, account === chat.me ? t`${shown} (you)` : shown);
-    name.title = displayAddress(account);
-    setText(detail, note);
+    name.title = chat.needsIds ? displayAddress(account) : shown;
+    setText(detail, [note, chat.people.handleBeside(account)].filter(Boolean).join(" · "));
     more.ariaLabel = t`Manage ${shown}`;
     render(controls, [shown, actions.length], () => {
       if (!inline) return actions.length > 0 ? [more] : [];

@@ -1,7 +1,7 @@
 // The sidebar: friend requests, invitations and conversations.
 
 import { nameFilter } from "./name_filter.js";
-import { byRecency, isPrivate, keyOf } from "./summaries.js";
+import { byRecency, isPrivate, keyOf, mentionCount } from "./summaries.js";
 import {
   arrowKeys,
   button,
@@ -18,7 +18,7 @@ import { attempt } from "../shared/errors.js";
 import { excerpt, listTime } from "../shared/format.js";
 import { openPerson, report } from "../on_demand.js";
 import { t } from "../shared/i18n.js";
-import { hashOf, selected } from "../shared/navigation.js";
+import { hashOf, select, selected } from "../shared/navigation.js";
 import { displayAddress } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
@@ -57,10 +57,12 @@ export function listView(chat, other) {
     ofOther = new Set(other?.()?.conversations);
     const all = [...chat.conversations, ...ofOther].filter(({ contact, preview }) => contact !== "none" || preview);
     if (ofOther.size > 0) all.sort(byRecency);
-    const found = filter ? all.filter((each) => matches(chatOf(each).subject(each).name)) : all;
+    const found = filter ? all.filter((each) => chatOf(each).isNamed(each, filter, matches)) : all;
     const requests = found.filter(isRequest);
     const others = found.filter((each) => !isRequest(each));
     byId("find").hidden = !chat.directory?.enabled;
+    byId("show-mentions").hidden = chat.isAddress;
+    setText(byId("no-conversations"), chat.needsIds ? t`Use + to add a friend or create a room.` : "");
     byId("search-all").hidden = !filter;
     drawRequests(requests.slice(0, rows));
     drawConversations(others.slice(0, rows));
@@ -105,10 +107,17 @@ function conversationRow(chat, { conversation }) {
   const part = (className) => element("span", { className });
   const [avatar, name, time, preview, marks] = [part(""), part("name"), part("time"), part("preview"), part("marks")];
   const link = element("a", { href: hashOf(conversation) }, avatar, name, time, preview, marks);
+  // A link cannot hold another. The keyboard reaches a mention through the thread's button.
+  link.addEventListener("click", (event) => {
+    const [first] = chat.summary(conversation).unseenMentions ?? [];
+    if (!first || !(event.target instanceof Element && event.target.matches(".at"))) return;
+    event.preventDefault();
+    select(conversation, first.mid);
+  });
 
   /** @param {ConversationSummary} summary */
   function update(summary) {
-    const { pinned, muted, mentions, timestamp } = summary;
+    const [{ pinned, muted, markedUnread, timestamp }, mentions] = [summary, mentionCount(summary)];
     const isEncrypted = chat.keys.isEncrypted(summary);
     const [subject, typing, open] = [chat.subject(summary), chat.typingText(conversation), selected()];
     const unread = summary.unread + chat.applicants.of(conversation.room).length;
@@ -120,9 +129,9 @@ function conversationRow(chat, { conversation }) {
     setText(preview, activity || previewText(chat, summary));
     preview.classList.toggle("active", Boolean(activity));
     link.ariaCurrent = isOpen ? "true" : null;
-    render(marks, [isEncrypted, pinned, muted, unread, mentions], () => {
-      const count = unread > UNREAD_MAX ? `${UNREAD_MAX}+` : String(unread);
-      const badge = element("span", { className: muted ? "badge quiet" : "badge" }, count);
+    render(marks, [isEncrypted, pinned, muted, unread, mentions, markedUnread], () => {
+      const count = unread > UNREAD_MAX ? `${UNREAD_MAX}+` : String(unread || "");
+      const badge = element("span", { className: muted && !markedUnread ? "badge quiet" : "badge" }, count);
       badge.append(element("span", { className: "unseen" }, t` unread`));
       const tag = isPrivate(conversation) ? t`Private` : chat.isAddress && t`Network`;
       return [
@@ -131,7 +140,7 @@ function conversationRow(chat, { conversation }) {
         muted ? icon("muted", t`Muted`) : "",
         pinned ? icon("pinned", t`Pinned`) : "",
         mentions > 0 ? element("span", { className: "at", role: "img", ariaLabel: t`Mentions: ${mentions}` }, "@") : "",
-        unread > 0 ? badge : "",
+        unread > 0 || markedUnread ? badge : "",
       ];
     });
   }
@@ -161,7 +170,7 @@ function requestRow(chat, { conversation: { account, room = "" } }) {
     const subject = chat.subject(summary);
     drawAvatar(avatar, subject);
     setText(name, subject.name);
-    name.title = displayAddress(subject.id);
+    name.title = chat.needsIds ? displayAddress(subject.id) : (chat.people.profile(account ?? "")?.handle ?? "");
     const invitation = summary.invitedBy ? t`${chat.people.name(summary.invitedBy)} invites you` : t`You are invited`;
     setText(greeting, account ? summary.preview?.text || t`Wants to be your friend` : invitation);
     for (const each of actions) each.ariaLabel = `${each.textContent} ${subject.name}`;

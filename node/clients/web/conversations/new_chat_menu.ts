@@ -6,6 +6,7 @@ import { showMenu } from "../shared/dialogs.js";
 import { byId } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
+import { about } from "../shared/server.js";
 
 interface Forms {
   showDirectory(chat: Chat): unknown;
@@ -16,18 +17,25 @@ interface Forms {
 }
 
 export function showNewChatMenu(chat: Chat, forms: Forms, drawLive: () => unknown): void {
+  const { enabled: hasDirectory, nonFriendMessages } = chat.directory ?? {};
+  const { privateContacts = true, virtualRooms = true, assignedReach, federation } = about;
+  const [isLocal, mayReach] = [!chat.isAddress, !assignedReach];
+  // The form also takes the addresses of other clusters.
+  const needsFriends = !(hasDirectory && nonFriendMessages) || federation;
+  const privately = (name: "invitePrivately" | "acceptPrivately") => () =>
+    attempt(privateForms().then((all) => all[name](chat)));
   const items = [
-    ...(chat.directory?.enabled ? [{ label: t`Find people and rooms`, run: () => forms.showDirectory(chat) }] : []),
-    { label: t`Add a friend`, run: () => forms.addFriend() },
-    { label: t`Create a room`, run: () => forms.createRoom() },
+    hasDirectory && { label: t`Find people and rooms`, run: () => forms.showDirectory(chat) },
+    mayReach && needsFriends && { label: t`Add a friend`, run: () => forms.addFriend() },
+    mayReach && { label: t`Create a room`, run: () => forms.createRoom() },
     { label: t`Hidden chats`, run: () => attempt(forms.showHidden(chat)) },
-    { label: t`Join a room`, run: () => forms.joinRoom() },
-    { label: t`Invite a private contact`, run: () => attempt(privateForms().then((all) => all.invitePrivately(chat))) },
-    {
-      label: t`Accept a private invitation`,
-      run: () => attempt(privateForms().then((all) => all.acceptPrivately(chat))),
-    },
-    { label: t`Live drawing`, run: drawLive },
+    isLocal && mayReach && !hasDirectory && { label: t`Join a room`, run: () => forms.joinRoom() },
+    isLocal && privateContacts && { label: t`Invite a private contact`, run: privately("invitePrivately") },
+    isLocal && privateContacts && { label: t`Accept a private invitation`, run: privately("acceptPrivately") },
+    isLocal && virtualRooms && { label: t`Live drawing`, run: drawLive },
   ];
-  showMenu(byId("new"), items.slice(0, chat.isAddress ? 3 : undefined));
+  showMenu(
+    byId("new"),
+    items.flatMap((item) => item || []),
+  );
 }

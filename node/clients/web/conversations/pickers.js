@@ -1,33 +1,29 @@
-// Dialogs that list messages or conversations: search results, pins, forwarding and hidden chats.
+// Dialogs that list messages or conversations: pins, forwarding and hidden chats.
 
 import { nameFilter } from "./name_filter.js";
 import { isLocal } from "./summaries.js";
 import { confirmed, showSheet } from "../shared/dialogs.js";
-import { arrowKeys, button, drawAvatar, element, keyedList, onSubmit, render, setText, toast } from "../shared/dom.js";
-import { attempt, describe } from "../shared/errors.js";
-import { around, excerpt, listTime } from "../shared/format.js";
+import { arrowKeys, button, drawAvatar, element, keyedList, render, setText, toast } from "../shared/dom.js";
+import { attempt } from "../shared/errors.js";
+import { excerpt, listTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
 import { conversationId, TimError } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Conversation, ConversationSummary, HistoryMessage, SearchCursor } from "@timcluster/client" */
+/** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 
 /**
  * @typedef {object} Choice
  * @property {string} key
  * @property {Parameters<typeof drawAvatar>[1]} subject
  * @property {string} [time]
+ * @property {boolean} [isNew]
  * @property {string[]} [text] The second of three parts is marked.
  * @property {() => unknown} run
  */
 
-/** @typedef {HistoryMessage & {snippet: string[]}} Found */
-
 const ROWS_MAX = 100;
-const RESULTS_PER_PAGE = 30;
-/** A search continues by itself for this many requests, each of which scans for up to half a second. */
-const REQUESTS_MAX = 10;
 
 /** @param {() => void} [chosen] Runs before the choice does. */
 export function choiceList(chosen) {
@@ -45,10 +41,11 @@ export function choiceList(chosen) {
       });
       row.append(name, time, preview);
       /** @param {Choice} choice */
-      function update({ subject, time: when = "", text: [before = "", match, after = ""] = [] }) {
+      function update({ subject, time: when = "", isNew, text: [before = "", match, after = ""] = [] }) {
         drawAvatar(avatar, subject);
         setText(name, subject.name);
-        setText(time, when);
+        setText(time, isNew ? t`New · ${when}` : when);
+        time.className = isNew ? "badge" : "time";
         render(preview, [before, match, after], () => [before, match ? element("mark", {}, match) : "", after]);
       }
       return { node: element("li", {}, row), update };
@@ -64,7 +61,7 @@ export function choiceList(chosen) {
  * @param {() => Choice[]} choices
  * @param {{above?: Node[], below?: Node[]}} [content]
  */
-function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
+export function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
   const list = choiceList(() => dialog.close());
   const dialog = showSheet(title, ...above, list.node, ...below);
   const draw = () => list.draw(choices());
@@ -73,61 +70,6 @@ function showChoices(chat, title, choices, { above = [], below = [] } = {}) {
   arrowKeys(dialog, "input, .choices button");
   draw();
   return dialog;
-}
-
-/** @param {Chat} chat @param {Conversation | undefined} scope Without one, all conversations. */
-export function showSearch(chat, scope, text = "") {
-  const title = scope ? t`Search this chat` : t`Search all chats`;
-  // The server's limit is 256 bytes.
-  const field = element("input", { type: "search", value: text, ariaLabel: title, maxLength: 80, required: true });
-  const form = element("form", { className: "line" }, field, element("button", {}, t`Search`));
-  const state = element("p", { className: "hint", role: "status" });
-  /** @type {{text: string, found: Found[], cursor?: SearchCursor}} */
-  let search = { text, found: [] };
-  const more = button(t`Search further back`, proceed, { hidden: true });
-
-  /** @param {Found} message @returns {Choice} */
-  function toChoice({ conversation: { account, room = "" }, mid, from, timestamp, snippet }) {
-    const conversation = account === undefined ? { room } : { account };
-    const [before = "", ...rest] = snippet;
-    return {
-      key: `${conversationId(conversation)} ${mid}`,
-      subject: scope ? chat.people.subject(from) : chat.subject(chat.summary(conversation)),
-      time: listTime(timestamp),
-      text: [scope ? before : `${chat.author(from)}: ${before}`, ...rest],
-      run: () => select(conversation, mid),
-    };
-  }
-
-  async function proceed() {
-    const [mine, enough] = [search, search.found.length + RESULTS_PER_PAGE];
-    more.hidden = true;
-    setText(state, t`Searching…`);
-    try {
-      for (let requests = 0; requests < REQUESTS_MAX && mine.found.length < enough; requests++) {
-        const options = { conversation: scope, cursor: mine.cursor, limit: RESULTS_PER_PAGE };
-        const { messages, cursor } = await chat.client.search(mine.text, options);
-        if (mine !== search || !dialog.open) return;
-        for (const each of messages) mine.found.push({ ...each, snippet: around(each.text ?? "", mine.text) });
-        mine.cursor = cursor;
-        chat.changed();
-        if (!cursor) break;
-      }
-      setText(state, mine.found.length > 0 || mine.cursor ? t`Found: ${mine.found.length}` : t`No messages found.`);
-    } catch (error) {
-      if (mine === search) setText(state, describe(error));
-    }
-    if (mine === search) more.hidden = !mine.cursor;
-  }
-
-  const dialog = showChoices(chat, title, () => search.found.map(toChoice), { above: [form, state], below: [more] });
-  onSubmit(form, () => {
-    search = { text: field.value.trim(), found: [] };
-    chat.changed();
-    if (search.text) proceed();
-  });
-  field.focus();
-  if (text) proceed();
 }
 
 /** @param {Chat} chat @param {Conversation} conversation */
@@ -155,9 +97,14 @@ function chooseConversation(chat, title, summaries, choose) {
   const matcher = nameFilter(filter, () => chat.changed());
   const choices = () =>
     summaries()
-      .map((each) => ({ key: conversationId(each.conversation), subject: chat.subject(each), run: () => choose(each) }))
-      .filter(({ subject }) => matcher()(subject.name))
-      .slice(0, ROWS_MAX);
+      .filter((each) => chat.isNamed(each, filter.value, matcher()))
+      .slice(0, ROWS_MAX)
+      .map((each) => ({
+        key: conversationId(each.conversation),
+        subject: chat.subject(each),
+        text: [chat.people.handleBeside(each.conversation.account ?? "")],
+        run: () => choose(each),
+      }));
   showChoices(chat, title, choices, { above: [filter] });
 }
 

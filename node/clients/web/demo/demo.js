@@ -14,6 +14,7 @@ import {
   toast,
 } from "../shared/dom.js";
 import { attempt, describe } from "../shared/errors.js";
+import { demoLayout } from "./demo_layout.ts";
 import { loggedSocket } from "./frames_view.js";
 import { t } from "../shared/i18n.js";
 import { languagesView } from "./languages.js";
@@ -107,7 +108,7 @@ class Pane {
 
 /** Fills the view until `signal` is aborted. @param {AbortSignal} signal */
 export function demoView(signal) {
-  byId("view").replaceChildren(template("demo"));
+  byId("view").replaceChildren(demoLayout());
   const panes = [new Pane("alice", start), new Pane("bob", start)];
   /** @type {Chat[]} */
   const chats = [];

@@ -3,6 +3,7 @@
 import { byId, element, find, input, onSubmit, setText } from "../shared/dom.js";
 import { decodePoints, drawable, drawStroke, encodePoints } from "./drawing.js";
 import { describe } from "../shared/errors.js";
+import { streamDialog } from "./stream_dialog.ts";
 import { t } from "../shared/i18n.js";
 
 /** @import { Client } from "@timcluster/client" */
@@ -12,7 +13,8 @@ const LINES_MAX = 50;
 
 /** Returns the function that opens the dialog. @param {Client} client */
 export function streamView(client) {
-  const dialog = find(document, "#stream", HTMLDialogElement);
+  const dialog = streamDialog();
+  byId("messenger").append(dialog);
   const canvas = find(dialog, "canvas", HTMLCanvasElement);
   const [state, lines] = [byId("stream-state"), byId("stream-lines")];
   let [own, watched, strokes] = ["", "", 0];

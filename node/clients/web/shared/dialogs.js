@@ -92,7 +92,7 @@ export function showForm({ title, label, fields, content = [], below = [], conte
       return fields.some((field) => field.name === name && field.password) ? value : value.trim();
     };
     try {
-      await submit(read, (conversation) => dialog.open && select(conversation));
+      await submit(read, (...target) => dialog.open && select(...target));
       dialog.close("submitted");
     } catch (cause) {
       setText(error, describe(cause, context));

@@ -7,7 +7,7 @@ import { TimError } from "@timcluster/client";
 /** @import { Conversation } from "@timcluster/client" */
 /** @import { TimelineItem } from "@timcluster/client/app" */
 
-/** Keys are a code, a context and a code, or a catalogue code. Other errors show the server's own text. */
+/** Keys are a code, a context and a code, a catalogue code, or one with its cause. Other errors show the server's own text. */
 const SENTENCES = new Map([
   ["login 4102", t`The name or password is wrong, or the account is blocked.`],
   ["4106", t`There is no account with this name or address.`],
@@ -30,6 +30,8 @@ const SENTENCES = new Map([
   ["member 4110", t`This account has blocked you or the room, or the room has banned you.`],
   ["link 4110", t`You are banned from this room.`],
   ["pin 4111", t`A chat can have 10 pinned messages. Unpin one first.`],
+  ["TIM-P109 the account is not in the room", t`You are not a member of this room.`],
+  ["TIM-P111", t`This works once the server's upgrade is complete.`],
   ["TIM-P112", t`This server does not store files.`],
   ["TIM-P132", t`The invitation has expired or was withdrawn. Ask for a new one.`],
   ["TIM-P141", t`You have added too many private contacts today. Try again tomorrow.`],
@@ -51,6 +53,12 @@ const SENTENCES = new Map([
 
 /** These catalogue codes cover many causes, which the code and the context tell apart. Others name the cause. */
 const GENERAL = new Set([undefined, "TIM-P104", "TIM-P109", "TIM-P110"]);
+
+const HOOK_REFUSAL = "TIM-P129";
+/** These refusals are "cause: remedy", and the remedy is for the developers of clients. */
+const WITH_REMEDY = /^(TIM-P1(?:09|10) .*?): .*/s;
+/** A clause that names a command or a field of the protocol, and the name of a setting. */
+const JARGON = /[:;,][^:;,]*\b(?:command|rtype|ntype|odType) \d.*| \([a-z_]+\.[a-z_]+.*?\)/gs;
 
 /** By the reason of an encryption error. The SDK's own text names accounts by their addresses. */
 const ENCRYPTION = new Map([
@@ -135,8 +143,14 @@ export function describe(error, context) {
   // The sentences for logins and outages hold for every cause.
   const isGeneral = GENERAL.has(error.timCode) || context === "login" || error.temporary;
   const byCode = isGeneral ? (SENTENCES.get(`${context} ${error.code}`) ?? SENTENCES.get(`${error.code}`)) : undefined;
-  const known = ENCRYPTION.get(error.reason ?? "") ?? SENTENCES.get(error.timCode ?? "") ?? byCode;
-  const text = error.message.slice(error.timCode?.length).trim();
+  // A send hook's own text stays whole.
+  const message =
+    error.timCode && error.timCode !== HOOK_REFUSAL
+      ? error.message.replace(WITH_REMEDY, "$1").replace(JARGON, "")
+      : error.message;
+  const known =
+    ENCRYPTION.get(error.reason ?? "") ?? SENTENCES.get(error.timCode ?? "") ?? byCode ?? SENTENCES.get(message);
+  const text = message.slice(error.timCode?.length).trim();
   const codes = [error.code, error.timCode].filter(Boolean).join(" ");
   const summary = SUMMARIES.get(error.code ?? 0) ?? t`That did not work.`;
   return `${known ?? withSummary(summary, text.charAt(0).toUpperCase() + text.slice(1))}${codes && ` (${codes})`}`;

@@ -5,8 +5,7 @@ import { t } from "./i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "./limits.js";
 
 const DAY_MS = 86_400_000;
-const EXCERPT_LENGTH = 200;
-const CONTEXT_CHARACTERS = 12;
+export const EXCERPT_LENGTH = 200;
 
 export const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "short" });
 export const dateAndTime = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" });
@@ -49,20 +48,3 @@ export const excerpt = ({ text, attachment, unreadable, ...marks }) =>
   flatten(parse(text?.slice(0, EXCERPT_LENGTH) ?? "")).replace(/\s+/g, " ") ||
   clip(attachment?.name ?? "", LABEL_LENGTH_MAX) ||
   (unreadable ? t`Unreadable message` : t`Message without text`);
-
-/**
- * Returns the text before the first match, the match and the text after it. Only the match's surroundings are parsed.
- * @param {string} source
- * @param {string} wanted
- */
-export function around(source, wanted) {
-  const pattern = new RegExp(wanted.replace(/[^\w\s\P{ASCII}]/gu, "\\$&"), "i");
-  const index = Math.max(0, source.search(pattern));
-  const near = source.slice(Math.max(0, index - EXCERPT_LENGTH), index + wanted.length + EXCERPT_LENGTH);
-  const text = flatten(parse(near));
-  const match = pattern.exec(text);
-  if (!match) return [excerpt({ text: source })];
-  const before = [...text.slice(0, match.index)];
-  const start = before.length > CONTEXT_CHARACTERS ? "…" : "";
-  return [start + before.slice(-CONTEXT_CHARACTERS).join(""), match[0], text.slice(match.index + match[0].length)];
-}

@@ -2,7 +2,7 @@
 
 /** @import { Conversation } from "@timcluster/client" */
 
-/** @param {"account" | "room" | "mid" | "add" | "join" | "link" | "key" | "private" | "code"} name */
+/** @param {"account" | "room" | "mid" | "by" | "add" | "join" | "link" | "key" | "private" | "code"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
 
 /** @param {Conversation} conversation */
@@ -22,6 +22,15 @@ export function selected() {
  */
 export function select(conversation, mid) {
   location.hash = conversation ? hashOf(conversation) + (mid ? `&mid=${mid}` : "") : "";
+}
+
+/**
+ * A direct chat's link names both accounts, so that it works for either.
+ * @param {Conversation} conversation @param {number} mid @param {string} me
+ */
+export function messageLink(conversation, mid, me) {
+  const by = conversation.account === undefined ? "" : `&by=${encodeURIComponent(me)}`;
+  return new URL(`${hashOf(conversation)}&mid=${mid}${by}`, location.href).href;
 }
 
 /** Returns to the list, unless the user has opened another conversation. @param {Conversation} conversation */

@@ -64,6 +64,8 @@ export const demoAccounts = slot("sessionStorage", "tim.pair");
 export const pushAccount = slot("localStorage", "tim.push");
 /** The account for which the open page shows notifications. @type {Slot<string>} */
 export const notifiedAccount = slot("localStorage", "tim.notify");
+/** The account that has declined notifications in this browser, or turned them off. @type {Slot<string>} */
+export const declinedAccount = slot("localStorage", "tim.declined");
 /** @type {Slot<boolean>} */
 export const playsSound = slot("localStorage", "tim.sound");
 /** @type {Slot<{microphone?: string, camera?: string, speaker?: string}>} */

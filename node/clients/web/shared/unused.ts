@@ -1,6 +1,6 @@
-// Replaces the SDK's modules that the page never calls: `Messenger.search`, `Timeline.download` and
-// `Client.startMessage`. The page imports `nameMatcher`, the steps of a sign-on and the recovery key's functions
-// from their own modules.
+// Replaces the SDK's modules that the page never calls: `Messenger.search`, `Messenger.nextEvent`,
+// `Timeline.download` and `Client.startMessage`. The page imports `nameMatcher`, the records of calls, the steps of
+// a sign-on and the recovery key's functions from their own modules.
 
 function omitted(): never {
   throw new Error("the page's bundle omits this part of the SDK");
@@ -11,11 +11,19 @@ export class LocalSearch {
   unload(): void {}
 }
 
+export class EventLog {
+  next = omitted;
+  acknowledge = omitted;
+  add(): void {}
+}
+
 export class MediaCache {
   download = omitted;
 }
 
 export {
+  omitted as callRecord,
+  omitted as formatDuration,
   omitted as collect,
   omitted as MessageWriter,
   omitted as nameMatcher,

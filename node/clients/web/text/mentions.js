@@ -1,8 +1,8 @@
 // Mentions in a room: the accounts that a text names.
 
-import { toast } from "../shared/dom.js";
+import { attempt } from "../shared/errors.js";
 import { awaitedParser, mentionedNames } from "./formatting.js";
-import { t } from "../shared/i18n.js";
+import { panels } from "../on_demand.js";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Conversation } from "@timcluster/client" */
@@ -10,14 +10,30 @@ import { t } from "../shared/i18n.js";
 /** Every page understands both, whatever its language. */
 export const EVERYONE = ["everyone", "所有人"];
 /** The server's limit. */
-const MENTIONS_MAX = 50;
+export const MENTIONS_MAX = 50;
 const AT = /[@＠]/;
 
-/** Returns accounts by name. Private names stay out of messages. @param {Chat} chat @param {Conversation} conversation */
+/** Returns the accounts that the user can mention. @param {Chat} chat @param {Conversation} conversation */
 export function candidates(chat, conversation) {
   const { members, items } = chat.thread(conversation);
-  const accounts = (members ?? items.map(({ from }) => from)).filter((account) => account !== chat.me);
-  return new Map(accounts.map((account) => [chat.people.publicName(account), account]));
+  return [...new Set(members ?? items.map(({ from }) => from))].filter((account) => account !== chat.me);
+}
+
+/**
+ * Returns accounts by name in lower case. An alias that several share names none of them, unless it is the public name
+ * of one. Private names stay out of messages.
+ * @param {Chat} chat @param {Conversation} conversation
+ */
+function accountsByName(chat, conversation) {
+  const accounts = candidates(chat, conversation);
+  /** @type {Map<string, string>} */
+  const byName = new Map();
+  for (const account of accounts) {
+    const aliases = new Set(chat.people.aliases(account).map((name) => name.toLowerCase()));
+    for (const alias of aliases) byName.set(alias, byName.has(alias) ? "" : account);
+  }
+  for (const account of accounts) byName.set(chat.people.publicName(account).toLowerCase(), account);
+  return byName;
 }
 
 /** @param {Chat} chat @param {Conversation} conversation */
@@ -32,17 +48,25 @@ export const awaitedForMentions = (text, conversation) =>
   mayMention(text, conversation) ? awaitedParser(text) : undefined;
 
 /**
- * Returns the mentions to send, and notifies the user if the room does not allow one of them.
+ * Returns the mentions to send, and notifies the user of those that reach nobody.
  * @type {(text: string, chat: Chat, conversation: Conversation) => string[] | "everyone" | undefined}
  */
 export function mentionsIn(text, chat, conversation) {
   if (!mayMention(text, conversation)) return undefined;
-  const accounts = candidates(chat, conversation);
-  const names = mentionedNames(text, [...EVERYONE, ...accounts.keys()]);
-  if (names.some((name) => EVERYONE.includes(name))) {
-    if (mayMentionEveryone(chat, conversation)) return "everyone";
-    toast(t`Not everyone is notified, because only the owner and managers can mention everyone here.`);
-  }
-  const mentioned = new Set(names.flatMap((name) => accounts.get(name) ?? []));
-  return mentioned.size > 0 ? [...mentioned].slice(0, MENTIONS_MAX) : undefined;
+  const accounts = accountsByName(chat, conversation);
+  const known = [...EVERYONE, ...accounts.keys()];
+  const names = mentionedNames(text, known);
+  if (names.some((name) => EVERYONE.includes(name)) && mayMentionEveryone(chat, conversation)) return "everyone";
+  const mentioned = [...new Set(names.flatMap((name) => accounts.get(name) || []))];
+  attempt(panels().then(({ reportStrayMentions }) => reportStrayMentions(text, accounts, mentioned.length)));
+  return mentioned.length > 0 ? mentioned.slice(0, MENTIONS_MAX) : undefined;
+}
+
+/**
+ * Returns those of an edit's mentions that the original message lacks.
+ * @param {ReturnType<typeof mentionsIn>} original @param {ReturnType<typeof mentionsIn>} mentions
+ */
+export function addedTo(original = [], mentions = []) {
+  if (original === "everyone") return undefined;
+  return mentions === "everyone" ? mentions : mentions.filter((account) => !original.includes(account));
 }

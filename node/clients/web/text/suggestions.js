@@ -16,10 +16,11 @@ const MARKERS = /[*~`[|]|(?<![a-z\d_])_(?!_)/gi;
 
 /**
  * Punctuation and words after a complete mention belong to the message, so Enter must send them.
- * @param {string} typed @param {string} name
+ * @param {string} typed @param {string} name @param {boolean} startsHandle
  */
-function completes(typed, name) {
+function completes(typed, name, startsHandle) {
   if (/[\p{P}\p{S}]$/u.test(typed) && !name.includes(typed)) return false;
+  if (startsHandle) return true;
   const words = typed.split(" ");
   if (words.length === 1) return nameMatcher(typed)(name);
   const parts = name.split(" ");
@@ -29,6 +30,7 @@ function completes(typed, name) {
 
 /** @param {HTMLTextAreaElement} field @param {Chat} chat @param {Conversation} conversation */
 export function suggestions(field, chat, conversation) {
+  const { people } = chat;
   const list = element("ul", { id: "suggestions", role: "listbox", ariaLabel: t`Members`, hidden: true });
   field.before(list);
   field.ariaAutoComplete = "list";
@@ -46,28 +48,41 @@ export function suggestions(field, chat, conversation) {
     field.dispatchEvent(new Event("input"));
   }
 
+  /** @param {string} account */
+  const hasLeft = (account) => Number(people.profile(account)?.deactivated ?? false);
+  /** @param {string} account */
+  const detailsOf = (account) =>
+    [hasLeft(account) && t`deactivated`, account && people.handleBeside(account)].filter(Boolean).join(" · ");
+
   /** @param {[name: string, account: string]} candidate @param {number} index */
   function option([name, account], index) {
     const avatar = element("span");
-    drawAvatar(avatar, account ? chat.people.subject(account) : { id: "", name, symbol: "group" });
+    drawAvatar(avatar, account ? people.subject(account) : { id: "", name, symbol: "group" });
     const row = element("li", { id: `suggestion-${index}`, role: "option", ariaSelected: String(index === active) });
     // The field keeps the focus.
     row.addEventListener("mousedown", (event) => event.preventDefault());
     row.addEventListener("click", () => choose(index));
-    row.append(avatar, element("bdi", {}, name));
+    const details = element("span", {}, detailsOf(account));
+    row.append(avatar, element("span", { className: "titles" }, element("bdi", {}, name), details));
     return row;
   }
 
   function draw() {
     const isOpen = document.activeElement === field && beforeCaret() !== dismissed;
     const typed = isOpen ? TYPED.exec(beforeCaret())?.[1] : undefined;
-    const all = /[@＠]/.test(field.value) ? [...candidates(chat, conversation)] : [];
+    const accounts = /[@＠]/.test(field.value) ? candidates(chat, conversation) : [];
+    /** @type {typeof shown} */
+    const all = accounts.map((account) => [people.publicName(account), account]);
+    all.sort(([name, one], [otherName, other]) => hasLeft(one) - hasLeft(other) || name.localeCompare(otherName));
     if (typed !== undefined && mayMentionEveryone(chat, conversation)) all.push([t`everyone`, ""]);
-    shown = typed === undefined ? [] : all.filter(([name]) => completes(typed, name));
+    shown =
+      typed === undefined
+        ? []
+        : all.filter(([name, account]) => completes(typed, name, people.hasHandle(account, typed)));
     shown = shown.slice(0, SUGGESTIONS_MAX);
     if (active >= shown.length) active = 0;
     list.hidden = shown.length === 0;
-    render(list, [shown, active], () => shown.map(option));
+    render(list, [shown, active, shown.map(([, account]) => detailsOf(account))], () => shown.map(option));
     if (list.hidden) field.removeAttribute("aria-activedescendant");
     else field.setAttribute("aria-activedescendant", `suggestion-${active}`);
   }

@@ -5,7 +5,7 @@ import { attempt } from "../shared/errors.js";
 import { excerpt } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
-import { awaitedForMentions, mentionsIn } from "../text/mentions.js";
+import { addedTo, awaitedForMentions, mentionsIn } from "../text/mentions.js";
 import { loaded } from "../on_demand.js";
 import { isPrivate } from "../conversations/summaries.js";
 
@@ -140,7 +140,14 @@ export function composer(root, chat, conversation, sent) {
   /** After a failure the edit returns to the field, unless the user has written there since. @param {number} mid @param {string} text */
   async function edit(mid, text) {
     const { draft } = thread.snapshot;
-    const queued = await attempt(chat.track(timeline.edit(mid, text)));
+    const [item, mentioned] = [timeline.lookUp(mid), mentionsIn(text, chat, conversation)];
+    const content = item && {
+      text,
+      data: item.data,
+      extend: item.extend,
+      addedMentions: addedTo(item.mentions, mentioned),
+    };
+    const queued = await attempt(chat.track(timeline.edit(mid, content ?? text)));
     if (queued || thread.snapshot.draftEdit || thread.snapshot.draft !== draft) return;
     save({ edit: { mid, text } });
     chat.changed();
@@ -172,15 +179,15 @@ export function composer(root, chat, conversation, sent) {
   onSubmit(form, async () => {
     const [text, mid] = [field.value.trim(), edited];
     field.focus();
+    // Meanwhile the text stays in the field, where the user can change it or submit it again.
+    const parser = awaitedForMentions(text, conversation);
+    if (parser && !((await attempt(parser)) && field.isConnected && field.value.trim() === text)) return;
     if (mid) {
       const item = timeline.lookUp(mid);
       if (!text && !item?.attachment) return;
       cancel();
       if (text !== item?.text) edit(mid, text);
     } else if (text) {
-      // Meanwhile the text stays in the field, where the user can change it or submit it again.
-      const parser = awaitedForMentions(text, conversation);
-      if (parser && !((await attempt(parser)) && field.isConnected && field.value.trim() === text)) return;
       save({ text: "" });
       fill("");
       send(text);
@@ -189,9 +196,9 @@ export function composer(root, chat, conversation, sent) {
   field.addEventListener("input", () => {
     resize();
     suggest();
-    if (edited) return save({ edit: { mid: edited, text: field.value } });
     // This starts to load the parser, so that sending need not wait for it.
     awaitedForMentions(field.value, conversation);
+    if (edited) return save({ edit: { mid: edited, text: field.value } });
     save({ text: field.value });
     if (field.value && conversation.account !== chat.me) timeline.sendTyping();
   });

@@ -3,14 +3,28 @@
 import { chooseEmoji } from "./composer.js";
 import { isPrivate, keyOf, SYSTEM } from "../conversations/summaries.js";
 import { confirmed, showMenu } from "../shared/dialogs.js";
-import { botMark, button, buttonList, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
+import {
+  botMark,
+  button,
+  buttonList,
+  colourOf,
+  copyLink,
+  drawAvatar,
+  element,
+  icon,
+  render,
+  setText,
+  toast,
+} from "../shared/dom.js";
 import { attempt, watchRewinds, whyFailed, whyUnreadable } from "../shared/errors.js";
 import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
+import { messageLink } from "../shared/navigation.js";
 import { EVERYONE } from "../text/mentions.js";
 import { openPerson, panels, report } from "../on_demand.js";
+import { mentionsAccount } from "@timcluster/client";
 import { textView } from "../text/text_view.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -87,11 +101,7 @@ export function messageView(host, first) {
     const name = chat.author(item.from);
     node.className = `${isMine ? "mine" : "theirs"}${startsRun ? " first" : ""}`;
     node.classList.toggle("unreadable", Boolean(item.unreadable));
-    const { mentions = [] } = item;
-    node.classList.toggle(
-      "mentioned",
-      !isMine && item.state === "sent" && (mentions === "everyone" || mentions.includes(chat.me)),
-    );
+    node.classList.toggle("mentioned", item.state === "sent" && mentionsAccount(item, chat.me));
     // Screen readers get the finished message instead of each piece.
     node.ariaBusy = item.state === "growing" ? "true" : null;
     setText(divider, startsUnread ? t`Unread messages` : "");
@@ -111,7 +121,9 @@ export function messageView(host, first) {
     const absent = item.state === "erased" ? erased : item.unreadable && whyUnreadable(item.unreadable);
     const shown =
       absent ?? callRecords.text?.(item) ?? (item.text || (media.firstChild || item.change ? "" : excerpt(item)));
-    const named = mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => mentionNames(chat, account));
+    const named = [item.mentions ?? [], item.addedMentions ?? []].flatMap((mentions) =>
+      mentions === "everyone" ? EVERYONE : mentions.flatMap((account) => chat.people.aliases(account)),
+    );
     const isGrowing = item.state === "growing";
     const streams = isGrowing ? thread.items.filter(({ state }) => state === "growing") : [];
     text.update(
@@ -155,9 +167,6 @@ export function membershipView(chat, { from, state }) {
   };
   return { node, update };
 }
-
-/** The sender's page may know of a namesake that this one does not, or the reverse. @param {Chat} chat @param {string} account */
-const mentionNames = ({ people }, account) => [people.publicName(account), people.profile(account)?.name ?? ""];
 
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
@@ -296,6 +305,8 @@ function showActions({ chat, conversation, canWrite, mayEraseOthers, compose }, 
   const [{ account, room }, { mid }, { moderator }] = [conversation, item, chat.summary(conversation)];
   const forward = () => attempt(panels().then(({ showForward }) => showForward(chat, conversation, mid, isCurrent)));
   const isOnServer = !isPrivate(conversation);
+  const copy = async () => toast(await copyLink(messageLink(conversation, mid, chat.me)));
+  if (isOnServer) actions.push({ label: t`Copy link`, run: copy });
   if (isOnServer && !item.unreadable) actions.push({ label: t`Forward`, run: forward });
   if (isOnServer && !chat.isAddress && (account === undefined ? moderator : canWrite())) {
     const isPinned = timeline.getSnapshot().pins.some((pin) => pin.mid === mid);

@@ -9,6 +9,7 @@ import { dateAndTime, daysAgo } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { membershipView, messageView } from "./message_view.js";
 import { panels } from "../on_demand.js";
+import { readPosition } from "./read_position.ts";
 import { about, mayEraseOthers } from "../shared/server.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -80,6 +81,7 @@ export class ThreadView {
   #scroller = find(this.node, ".scroller", HTMLElement);
   #list = find(this.node, ".messages", HTMLElement);
   #newer = find(this.node, ".newer", HTMLElement);
+  #toMention = find(this.node, ".to-mention", HTMLElement);
   #drawRemedies = buttonList(find(this.node, ".restriction .buttons", HTMLElement));
   #chat;
   #conversation;
@@ -99,6 +101,12 @@ export class ThreadView {
   #firstUnread;
   /** The newest `mid` that has been in view. */
   #seen = 0;
+  /** The `readMid`s of the mentions that have been in view. @type {Set<number>} */
+  #seenMentions = new Set();
+  /** Whether the user has looked at the thread since opening it. A later "Mark as unread" must stay. */
+  #hasLooked = false;
+  /** The position that covers what the user has seen. */
+  #read = 0;
   /** The read position that was last sent. */
   #marked = 0;
   /** Set during the interval after sending it. */
@@ -152,6 +160,9 @@ export class ThreadView {
       this.#showLatest();
       this.#scroller.focus();
     });
+    this.#toMention.addEventListener("click", () => this.jumpTo(this.#unseenMentions[0]?.mid ?? 0));
+    const focused = () => this.#updateRead();
+    addEventListener("focus", focused);
     find(this.node, ".older", HTMLElement).addEventListener("click", () => this.#load("older"));
     // The composer, a phone's keyboard and late fonts all change the space for messages.
     const resizes = new ResizeObserver(() => this.#atEnd && this.#scrollToEnd());
@@ -159,6 +170,7 @@ export class ThreadView {
     const off = chat.client.on("state", ({ state }) => state === "online" && this.#catchUp());
     this.#stop = () => {
       off();
+      removeEventListener("focus", focused);
       closeThread();
       resizes.disconnect();
     };
@@ -228,6 +240,11 @@ export class ThreadView {
     return this.#thread.snapshot.hasNewer;
   }
 
+  get #unseenMentions() {
+    const { unseenMentions = [] } = this.#chat.summary(this.#conversation);
+    return unseenMentions.filter(({ readMid }) => !this.#seenMentions.has(readMid));
+  }
+
   /** @param {ConversationSummary} summary */
   #drawDock(summary) {
     const { text = "", actions = [] } = restriction(this.#chat, summary) ?? {};
@@ -285,42 +302,63 @@ export class ThreadView {
     this.#updateRead();
   }
 
-  /** A message counts as read once its end has been in view in a visible tab. */
+  /** A message counts as read once its end has been in view in the focused window. */
   #updateRead() {
     const [chat, { newest, items }] = [this.#chat, this.#thread];
     const isVisible = !document.hidden && this.node.checkVisibility();
-    if (!isVisible) this.#wasAway = this.node.isConnected;
+    const isLooking = isVisible && document.hasFocus();
+    if (!isLooking) this.#wasAway = this.node.isConnected;
     else if (this.#wasAway) {
       this.#wasAway = false;
       if (this.#atEnd && this.#moves === 0 && newest > this.#seen) this.#showFirstUnread();
     }
-    if (isVisible && this.#moves === 0) {
+    const summary = chat.summary(this.#conversation);
+    const { readMid, unread, markedUnread, unseenMentions = [] } = summary;
+    if (isVisible && this.#moves === 0) this.#thread.position = this.#atEnd ? undefined : this.#firstInView();
+    let clearsMark = false;
+    if (isLooking && this.#moves === 0) {
       this.#seen = Math.max(this.#seen, this.#atEnd ? newest : this.#lastInView());
-      this.#thread.position = this.#atEnd ? undefined : this.#firstInView();
+      for (const each of unseenMentions) if (this.#isInView(each.mid)) this.#seenMentions.add(each.readMid);
+      clearsMark = Boolean(markedUnread) && !this.#hasLooked;
+      this.#hasLooked ||= chat.synced || clearsMark;
     }
+    this.#read = readPosition(summary, this.#seen, this.#seenMentions, items);
 
-    const { readMid, unread } = chat.summary(this.#conversation);
+    const mentions = this.#unseenMentions.length;
+    this.#toMention.hidden = mentions === 0 || !isLooking;
+    setText(this.#toMention, t`Mentions: ${mentions}`);
     const others = items.filter(({ from, state }) => from !== chat.me && state === "sent");
     const unseen = this.#hasNewer ? unread : others.filter(({ mid }) => mid > Math.max(this.#seen, readMid)).length;
     this.#newer.hidden = this.#atEnd;
     setText(this.#newer, unseen > 0 ? t`${unseen < UNREAD_MAX ? unseen : "99+"} new ↓` : t`Latest ↓`);
 
-    const hasNews = others.some(({ mid }) => mid > readMid && mid <= this.#seen) || (unread > 0 && this.#atEnd);
-    if (!hasNews || this.#markTimer || this.#seen <= this.#marked) return;
+    const isNews = (/** @type {number} */ position) => position > readMid && position <= this.#read;
+    const hasNews =
+      others.some(({ mid }) => isNews(mid)) ||
+      unseenMentions.some((each) => isNews(each.readMid)) ||
+      (unread > 0 && this.#atEnd);
+    if (clearsMark) attempt(this.#thread.timeline.markRead(this.#read));
+    if (!hasNews || this.#markTimer || this.#read <= this.#marked) return;
     this.#markRead();
     this.#markTimer = setTimeout(() => {
       this.#markTimer = 0;
-      if (this.#seen > this.#marked) this.#updateRead();
+      if (this.#read > this.#marked) this.#updateRead();
     }, MARK_INTERVAL_MS);
   }
 
   #markRead() {
-    if (this.#seen <= this.#marked || this.#rewinds !== this.#thread.rewinds) return;
-    this.#marked = this.#seen;
+    if (this.#read <= this.#marked || this.#rewinds !== this.#thread.rewinds) return;
+    this.#marked = this.#read;
     // The next change tries again.
-    this.#thread.timeline.markRead(this.#seen).catch(() => {
+    this.#thread.timeline.markRead(this.#read).catch(() => {
       this.#marked = 0;
     });
+  }
+
+  /** @param {number} mid */
+  #isInView(mid) {
+    const [row, view] = [this.#row(mid)?.getBoundingClientRect(), this.#scroller.getBoundingClientRect()];
+    return row && row.bottom > view.top && row.top < view.bottom;
   }
 
   #lastInView() {
@@ -450,7 +488,8 @@ export class ThreadView {
   /** Drops the positions that a rewind has invalidated, and loads the newest messages. */
   #startOver() {
     this.#rewinds = this.#thread.rewinds;
-    this.#seen = this.#marked = 0;
+    this.#seen = this.#read = this.#marked = 0;
+    this.#seenMentions.clear();
     this.#firstUnread = this.#checkedFlag = undefined;
     this.#atEnd = true;
     this.#catchUp();
