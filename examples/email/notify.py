@@ -97,7 +97,8 @@ def send_email(address: str, message: dict[str, Any]) -> None:
 
 
 def on_event(event: dict[str, Any]) -> None:
-    if event["type"] == "account.online":
+    log.info("event %s", event["type"])
+    if event["type"] in ("account.online", "account.offline"):
         notified.pop(event["account"], None)
     if event["type"] != "message.sent":
         return
@@ -130,6 +131,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO)
     with HTTPServer(("127.0.0.1", options.port), Handler) as server:
-        print(f"Listening on port {options.port}", flush=True)
+        log.info("Listening on port %d", options.port)
         server.serve_forever()

@@ -88,7 +88,7 @@ test("everything works by keyboard, and errors are sentences", async ({ open }) 
   await keys("Tab", "Tab", "Tab", "Tab", "Enter");
   await expect(tab.at("#chats-title")).toBeFocused();
 
-  await keys("Tab", "Tab", "ArrowDown", "Enter");
+  await keys("Tab", "Tab", "Tab", "ArrowDown", "Enter");
   await tab.shows("#peer", "Notes to self");
   for (const text of ["first", "second"]) await tab.enter(null, text);
   await expect(tab.at(".messages > [data-state=sent]")).toHaveCount(2);

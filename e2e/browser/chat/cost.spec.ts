@@ -122,6 +122,7 @@ function view(text: string, reactionCount = 2) {
   const item = { mid: 2, from: "al", state: "sent", timestamp: 1, text, attachment, replyTo: 1, mentions: ["al"] };
   const chat = {
     me: "me",
+    waiting: [],
     author: (account: string) => account,
     people: { subject: (id: string) => ({ id, name: id }), aliases: () => ["al"], profile() {} },
     thread: () => ({ snapshot: { pins: [] }, expanded: new Set(), timeline: { lookUp: () => item } }),
@@ -215,7 +216,7 @@ test("a piece of a streamed message creates nodes only for the last block, and f
     timestamp: 1,
     reactions: [],
   }));
-  const chat = { author: String, people: { profile() {} }, thread: () => ({ items, snapshot: {} }) };
+  const chat = { author: String, waiting: [], people: { profile() {} }, thread: () => ({ items, snapshot: {} }) };
   const host = { chat, conversation: { account: "al" } };
   const { nodes } = measure(() => {
     for (const item of items) messageView(host, item).update({ item, summary: {} });

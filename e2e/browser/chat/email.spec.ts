@@ -8,7 +8,7 @@ import { mergeTests } from "@playwright/test";
 import { test as withClients } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import { freePort } from "../support/port.ts";
-import { administer, providerEntry, signOn, staffKeys, test as withSignOn } from "../support/sign_on.ts";
+import { providerEntry, signOn, staffKeys, test as withSignOn } from "../support/sign_on.ts";
 import { startSmtp } from "../support/smtp.ts";
 import { addressOf, message } from "./steps.ts";
 
@@ -22,7 +22,7 @@ const test = mergeTests(withClients, withSignOn).extend<{ port: number }>({
       [webhooks]
       url = "http://127.0.0.1:${port}/"
       secret_file = "${secretFile}"
-      events = ["message.sent", "account.online"]
+      events = ["message.sent", "account.online", "account.offline"]
       include_content = true
       [accounts]
       allow_non_friend_messages = true
@@ -65,10 +65,10 @@ test("the example emails a link for a mention or a direct message, once per abse
     const [account, room] = [await addressOf(bob), await alice.createRoom("Plans")];
     await alice.addMember(room, account);
     async function leave(): Promise<void> {
+      const absences = () => log.split("account.offline").length;
+      const before = absences();
       await bob.page.goto("about:blank");
-      await expect
-        .poll(() => administer(cluster, "GET", `accounts/${account}/sessions`))
-        .toMatchObject({ sessions: [] });
+      await expect.poll(absences).toBeGreaterThan(before);
     }
     await leave();
 

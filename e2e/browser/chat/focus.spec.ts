@@ -29,9 +29,7 @@ test("a window without focus leaves messages unread, and the page offers notific
   try {
     async function openWindow() {
       const context = await browser.newContext({ permissions: ["notifications"], serviceWorkers: "block" });
-      const page = await context.newPage();
-      await (await context.newCDPSession(page)).send("Emulation.setFocusEmulationEnabled", { enabled: false });
-      return page;
+      return context.newPage();
     }
     const [other, alice, bob] = [await openWindow(), new Tab(await openWindow(), cluster.url), await logIn("bob")];
     const state = () => alice.page.evaluate(() => ({ isHidden: document.hidden, hasFocus: document.hasFocus() }));
@@ -52,6 +50,10 @@ test("a window without focus leaves messages unread, and the page offers notific
     await alice.at("#push").uncheck();
     await alice.page.keyboard.press("Escape");
 
+    // Playwright emulates the focus, and does so again after each navigation.
+    for (const page of [other, alice.page]) {
+      await (await page.context().newCDPSession(page)).send("Emulation.setFocusEmulationEnabled", { enabled: false });
+    }
     await bob.updateProfile({ nickName: "Bob" });
     const seen = await bob.send(to, "while she looks");
     await alice.page.bringToFront();

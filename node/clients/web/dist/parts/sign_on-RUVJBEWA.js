@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-2IAUDIY7.js";import"./chunk-7FZVOQ2I.js";import"./chunk-YMDFKOYR.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
