@@ -364,6 +364,7 @@ async fn audit<T: Send + 'static>(
     name_it: fn(Concerned, &T) -> Concerned,
 ) -> Result<T, Problem> {
     let (sender, outcome) = oneshot::channel();
+    let message_id = concerned.message_id;
     let work = watch(service, operation, work);
     let audited = Box::pin(async move {
         let outcome = work.await;
@@ -380,7 +381,8 @@ async fn audit<T: Send + 'static>(
             respond,
         }
     });
-    let observed = Observed::begin(interface, operation);
+    let mut observed = Observed::begin(interface, operation);
+    observed.note_message(message_id);
     spawn_audited(service, caller, (operation, observed), audited);
     let outcome = outcome.await.unwrap_or_else(|_| {
         let observed = "the call was aborted";

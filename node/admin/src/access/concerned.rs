@@ -15,6 +15,8 @@ pub(crate) struct Concerned {
     room: Option<u64>,
     connection: Option<SessionId>,
     tenant: Option<Tenant>,
+    /// The `id` of the message that the call sends.
+    pub(crate) message_id: Option<i64>,
 }
 
 impl Concerned {

@@ -84,6 +84,14 @@ impl Observed {
         }
     }
 
+    /// Lets the call's trace and log line be found by the ID of the message that it sends, if any.
+    pub(crate) fn note_message(&mut self, id: Option<i64>) {
+        self.ended.given_id = id;
+        if let Some(id) = id.filter(|_| self.span.is_recording()) {
+            self.span.set(slow::message_id(id));
+        }
+    }
+
     /// Notes that the call has failed with a server error, if it has.
     pub(crate) fn note_server_error(&mut self, error_type: Option<&'static str>) {
         self.ended.server_error = error_type;

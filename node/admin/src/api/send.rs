@@ -146,7 +146,7 @@ pub(super) async fn send(
     let concerned = Concerned::from(&principal.account);
     let recipient = (given.peer.take(), given.room.take());
     let mut message = given.content(&key)?;
-    let concerned = match recipient {
+    let mut concerned = match recipient {
         (Some(peer), None) => {
             let peer = operations::account("peer", &peer)?;
             message.ms_type = message_kind::DIRECT;
@@ -169,6 +169,7 @@ pub(super) async fn send(
         }
         (None, None) => return Err(Problem::field("peer", "set peer, room or both")),
     };
+    concerned.message_id = message.id;
     let work = async move { Ok(service.send_path.send_once(&principal, message).await?) };
     let sent = caller.change("send_message", concerned, work).await?;
     let status = if sent.is_repeat {

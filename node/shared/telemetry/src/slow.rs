@@ -49,6 +49,8 @@ pub struct Ended {
     pub server_error: Option<&'static str>,
     /// A message's key, and its ID in the protocol.
     pub message: Option<([u8; 16], i64)>,
+    /// The ID of a message whose key the caller does not know.
+    pub given_id: Option<i64>,
     /// The caller's span.
     pub parent: Option<TraceContext>,
 }
@@ -61,8 +63,13 @@ impl Ended {
             since,
             server_error: None,
             message: None,
+            given_id: None,
             parent: None,
         }
+    }
+
+    fn message_id(&self) -> Option<i64> {
+        self.message.map(|(_, id)| id).or(self.given_id)
     }
 }
 
@@ -278,7 +285,7 @@ impl Recorder {
                 .context()
                 .map(|context| context.trace_id_text())
                 .unwrap_or_default(),
-            message_id: ended.message.map(|(_, id)| id.to_string()),
+            message_id: ended.message_id().map(|id| id.to_string()),
             waits: totals(timeline),
         };
         with_trace(span.context(), || log(class, &request));
@@ -311,7 +318,7 @@ fn trace(class: Class, ended: &Ended, timeline: &[Wait], now: Instant, span: &mu
         span.fail(error);
     }
     span.set(attribute(&names::SLOW_OPERATION, ended.detail));
-    if let Some((_, id)) = ended.message {
+    if let Some(id) = ended.message_id() {
         span.set(message_id(id));
     }
     for wait in timeline {

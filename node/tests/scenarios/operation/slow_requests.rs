@@ -294,12 +294,14 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
 #[ignore = "starts processes"]
 async fn slow_admin_call_continues_the_trace_of_its_caller() {
     let it = Administered::start_on(TestCluster::prepare(1, &["d0"]), "").await;
+    it.must("PUT", "/accounts", json!({"accounts": {"alice": {}, "bob": {}}}))
+        .await;
     let lock = WriteLock::take(&it.cluster.directory.path().join("data/d0.db")).await;
     let release = async {
         tokio::time::sleep(STALL).await;
         lock.release().await;
     };
-    let body = json!({"name": "carol", "password": "a long password"}).to_string();
+    let body = json!({"id": 9002, "peer": "name:bob", "text": "late"}).to_string();
     let traceparent = format!("00-{TRACE_ID}-00f067aa0ba902b7-00");
     let bearer = format!("Bearer {}", it.admin);
     let headers = [
@@ -307,10 +309,16 @@ async fn slow_admin_call_continues_the_trace_of_its_caller() {
         ("traceparent", traceparent.as_str()),
     ];
     let port = it.cluster.nodes[0].admin_port;
-    let call = http::request_with(port, ("POST", "/api/v1/accounts"), &headers, body.as_bytes());
+    let call = http::request_with(
+        port,
+        ("POST", "/api/v1/accounts/name:alice/messages"),
+        &headers,
+        body.as_bytes(),
+    );
     let (response, ()) = tokio::join!(call, release);
     assert_eq!(response.unwrap().0, 201);
     let lines = slow_lines(&it.cluster, 0);
     let line = lines.iter().find(|line| line["trace_id"] == TRACE_ID).unwrap();
     assert_eq!(line["waited_at"], "d0", "{line:?}");
+    assert_eq!(line["message_id"], "9002", "{line:?}");
 }

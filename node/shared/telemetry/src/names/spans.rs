@@ -254,7 +254,7 @@ spans! {
     ADMIN_CALL = "tim.admin call" {
         kind: "SERVER",
         description: "an admin request on any interface, until completion; root span",
-        attributes: [ADMIN_INTERFACE, ADMIN_OPERATION, ADMIN_OUTCOME, SLOW_OPERATION, ERROR_TYPE],
+        attributes: [ADMIN_INTERFACE, ADMIN_OPERATION, ADMIN_OUTCOME, SLOW_OPERATION, MESSAGING_MESSAGE_ID, ERROR_TYPE],
     }
 
     BORDER_SHIP = "tim.border ship" {
