@@ -102,9 +102,10 @@ impl Job for Packing {
         self.scan(run)
     }
 
-    /// A new feature level can allow packing.
+    /// A new feature level can allow packing, and a new map changes the counts. Both only rise.
     fn trigger(&self) -> u64 {
-        self.runtime.databases.store().features().level().0.into()
+        let databases = &self.runtime.databases;
+        u64::from(databases.store().features().level().0) + databases.map().version()
     }
 }
 

@@ -1,12 +1,14 @@
 //! A node packs old messages. Offline delivery and history continue as before.
 
 use crate::support::person::{DIRECT_HISTORY, texts};
-use crate::support::{TestCluster, sqlite};
+use crate::support::repartition::{self, split_request};
+use crate::support::{TestCluster, operator, sqlite};
 use serde_json::json;
 
 #[tim_macros::scenario]
 async fn device_that_returns_after_months_gets_its_packed_messages() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
     cluster.storage = "pack_after_days = 30\n";
     cluster.run_all().await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -31,6 +33,18 @@ async fn device_that_returns_after_months_gets_its_packed_messages() {
         })
         .await;
     assert!(cluster.metrics(0).await.contains("tim_history_packed"));
+
+    repartition::await_control_group(&cluster).await;
+    let mut control = operator::connect(&cluster, 0).await;
+    assert_eq!(
+        repartition::start(&mut control, split_request("split", 1, 1_000)).await,
+        None
+    );
+    cluster
+        .until_status(0, "the counts follow the split", |status| {
+            status["databases"][0]["history"]["packed"] == 0 && status["databases"][1]["history"] == expected
+        })
+        .await;
 
     let mut late = cluster.login(0, "bob").await;
     assert_eq!(texts(late.offline().await), sent);

@@ -49,7 +49,10 @@ pub(crate) fn lines(rows: &[HistoryRow]) -> Vec<String> {
     let unit = if first.after_days == 1 { "day" } else { "days" };
     let mut lines = vec![
         String::new(),
-        format!("History, packed after {} {unit}:", first.after_days),
+        format!(
+            "History, packed after {} {unit}, as of the last scan:",
+            first.after_days
+        ),
     ];
     for row in rows {
         let percent = 100.0 * row.packed as f64 / row.packed.saturating_add(row.unpacked).max(1) as f64;
@@ -86,7 +89,12 @@ mod tests {
         let summary = "  d0: 599 entries packed (99 %), 1 unpacked";
         assert_eq!(
             lines(&rows(&observed)),
-            ["", "History, packed after 30 days:", summary, "    an obstacle"]
+            [
+                "",
+                "History, packed after 30 days, as of the last scan:",
+                summary,
+                "    an obstacle"
+            ]
         );
     }
 }
