@@ -110,6 +110,9 @@ async fn find(terminal: &Terminal, global: &Global, arguments: &FindArguments) -
         None => owner.address().map(|_| owner.network.clone())?,
     };
     owner.client.close().await;
+    if let Some(note) = document::standby_note(&network).filter(|_| arguments.address.is_none()) {
+        terminal.message(note);
+    }
     let document = NetworkDocument::of(global, &network);
     document.print(terminal, global.output, &document.summary())
 }

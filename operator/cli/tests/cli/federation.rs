@@ -209,6 +209,10 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
     bob.await_output(": back at home");
     run(&place, "down alpha", 0);
     assert!(alice.finish().success(), "{}", alice.errors());
+    await_that("Bob is warned of his standby", || {
+        let found = place.run(&["network", "find", "--cluster", "beta", "--as", "bob"]);
+        String::from_utf8_lossy(&found.stderr).contains("cannot take over now")
+    });
 
     let join = format!("network join --cluster gamma {KEY} --device-file new.json");
     assert!(run(&place, &join, 1).contains("--replace"));

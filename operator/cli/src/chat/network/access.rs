@@ -128,8 +128,12 @@ async fn at_standby(
     };
     let options = Options { confirm, ..options };
     let connected = Encryption::connect(options, messenger, store).await;
-    let (encryption, events) = connected
-        .map_err(|error| unreachable.detail(format!("standby: {}", sanitize(&error.to_string()))))?;
+    let (encryption, events) = connected.map_err(|error| {
+        unreachable.detail(format!(
+            "the standby refused the login or is down too: {}",
+            sanitize(&error.to_string())
+        ))
+    })?;
     set_up_device(terminal, &key_files, (&encryption, false), None).await?;
     let login = Login {
         client: encryption.client().clone(),
