@@ -253,6 +253,11 @@ impl<'a> Driver<'a> {
                     .unwrap()
                     .event
                     .unwrap();
+                // It only tells an address's devices to ask for their standby's credential.
+                if event.kind == event::CHANGED && event.peer.is_none() && event.room.is_none() {
+                    assert!(self.accounts[user].starts_with("tim1"), "{event:?}");
+                    return None;
+                }
                 if event.kind != event::REWIND {
                     return Some(self.signal_of(user, &event));
                 }
