@@ -230,7 +230,7 @@ causes! {
         what: "The partition map follows the layout or the weights in the spec.",
         why: "With partitioning.mode: Declarative or Balanced, a manual split, move or merge would be undone.",
         meaning: "Nothing was changed.",
-        remedy: "edit spec.partitioning.layout or the weights, or set spec.partitioning.mode to Manual",
+        remedy: "with spec.managedDatabases, run tim scale --databases; otherwise edit spec.partitioning.layout or the weights, or set spec.partitioning.mode to Manual",
         severity: Stays,
     }
 
