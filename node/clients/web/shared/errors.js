@@ -58,7 +58,8 @@ const HOOK_REFUSAL = "TIM-P129";
 /** These refusals are "cause: remedy", and the remedy is for the developers of clients. */
 const WITH_REMEDY = /^(TIM-P1(?:09|10) .*?): .*/s;
 /** A clause that names a command or a field of the protocol, and the name of a setting. */
-const JARGON = /[:;,][^:;,]*\b(?:command|rtype|ntype|odType) \d.*| \([a-z_]+\.[a-z_]+.*?\)| because [a-z_]+\.[a-z_]+ .*/gs;
+const JARGON =
+  /[:;,][^:;,]*\b(?:command|rtype|ntype|odType) \d.*| \([a-z_]+\.[a-z_]+.*?\)| because [a-z_]+\.[a-z_]+ .*/gs;
 
 /** By the reason of an encryption error. The SDK's own text names accounts by their addresses. */
 const ENCRYPTION = new Map([
