@@ -55,7 +55,8 @@ test("after the loss of the home and the only device, the saved key restores eve
   expect(base).toBe(cluster.peerUrl);
   const atHome = await open(LOGIN);
   await logInWithKey(atHome, key);
-  await atHome.shows("#conversations", "before the loss");
+  await atHome.click("#conversations a", "Bob");
+  await receives(atHome, "before the loss");
   await atHome.page.close();
   await expect(async () => {
     await press(bob, "Account and settings");
@@ -108,6 +109,7 @@ test("a server that does not host the address links to those that the key names"
   const [download] = await Promise.all([alice.page.waitForEvent("download"), pick(alice, "Download")]);
 
   const elsewhere = await open(LOGIN, { base: cluster.peerUrl ?? "" });
+  elsewhere.expectsWebSocket = false;
   await logInWithKey(elsewhere, await readFile(await download.path(), "utf8"));
   await elsewhere.shows("dialog .error", "does not host your address");
   await expect(elsewhere.at("#other-hosts a")).toHaveAttribute("href", `${cluster.url}chat#login`);
