@@ -82,6 +82,12 @@ struct About<'a> {
     erase_others_messages: bool,
     /// Whether users may delete their own accounts.
     self_deletion: bool,
+    /// Whether users may add private contacts.
+    private_contacts: bool,
+    /// Whether users may create and watch virtual rooms.
+    virtual_rooms: bool,
+    /// Whether only a backend creates rooms and friendships.
+    assigned_reach: bool,
     /// The live nodes.
     nodes: Vec<NamedNode>,
     /// The version of the page.
@@ -118,6 +124,9 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
             .unwrap_or(config.accounts.strangers_may_write),
         erase_others_messages: config.may_erase_others_messages(&tenant),
         self_deletion: config.accounts.self_deletion,
+        private_contacts: config.mailboxes.enabled,
+        virtual_rooms: !edge.throttle.is_off(Command::VirtualRoom.number()),
+        assigned_reach: config.accounts.reach == tim_config::Reach::Assigned,
         nodes: nodes.collect(),
         page: VERSION.as_str(),
         providers: sign_on::offers(&edge, &uri),
