@@ -174,6 +174,9 @@ async fn about_reports_registration_node_names_and_page_version() {
     assert_eq!(told["registration"], true);
     assert_eq!(told["nonFriendMessages"], false);
     assert_eq!(told["selfDeletion"], true);
+    assert_eq!(told["privateContacts"], true);
+    assert_eq!(told["virtualRooms"], true);
+    assert_eq!(told["assignedReach"], false);
     assert!(told["page"].is_string(), "{told}");
     assert_eq!(about(cluster.port(1)).await["page"], told["page"]);
     cluster.register(0, "alice").await;
