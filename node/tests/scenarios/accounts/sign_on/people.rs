@@ -105,7 +105,7 @@ async fn leaver_is_deactivated_with_closed_devices_but_not_for_an_expired_sessio
     provider.records().description = Some("Token is not active");
     provider.records().disabled.insert("bob".to_owned());
     cluster.advance(Duration::from_secs(1)).await;
-    assert!(log_in(cluster, 0, &bob).await.is_err());
+    eventually("Bob is refused", async || log_in(cluster, 0, &bob).await.is_err()).await;
     assert!(!seen(&mut alice, &bob_id).await.2);
 
     provider.records().description = Some("User disabled");

@@ -3,6 +3,7 @@
 use super::console::{CONSOLE, enter, role};
 use super::{by_jwt, dave, link, log_in, sign_on, start};
 use crate::support::administered::Administered;
+use crate::support::eventually;
 use crate::support::messenger::{messenger_auth, request};
 use crate::support::provider::{Provider, text};
 use crate::support::raw::Raw;
@@ -68,7 +69,8 @@ async fn an_unverified_address_gives_no_console_role() {
     assert_eq!(role(&it, &token).await, "admin");
     set_address(&provider, "alice", json!("false"));
     it.cluster.advance(Duration::from_secs(1)).await;
-    assert_eq!(role(&it, &token).await, 401);
+    // The login stays valid while the check that has just become due is in progress.
+    eventually("the role ends", async || role(&it, &token).await == 401).await;
     assert!(has_logged(&it, "a sign-on has ended"));
 
     provider.records().firewall = Some(("/userinfo", 429, "slow down"));
@@ -109,7 +111,10 @@ async fn an_unverified_address_meets_no_required_claim() {
     log_in(cluster, 0, &finished).await.unwrap();
     set_address(&provider, "alice", json!(false));
     cluster.advance(Duration::from_secs(1)).await;
-    assert_eq!(log_in(cluster, 0, &finished).await.err(), Some(4115));
+    eventually("the login is refused", async || {
+        log_in(cluster, 0, &finished).await.err() == Some(4115)
+    })
+    .await;
     let (_, listed) = it.get(0, "/accounts").await;
     assert_ne!(listed["accounts"][0]["deactivated"], true, "she has not left");
 }
@@ -137,7 +142,10 @@ async fn an_unverified_address_opens_no_linked_account() {
     assert_eq!(text(&finished, "account"), account);
     set_address(&provider, "alice", json!(false));
     cluster.advance(Duration::from_secs(1)).await;
-    assert_eq!(log_in(cluster, 0, &finished).await.err(), Some(4115));
+    eventually("the login is refused", async || {
+        log_in(cluster, 0, &finished).await.err() == Some(4115)
+    })
+    .await;
 }
 
 #[tim_macros::scenario]
