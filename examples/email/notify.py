@@ -50,23 +50,35 @@ def is_signed(headers: Message, body: bytes) -> bool:
     return is_authentic and abs(time.time() - int(sent)) < 300
 
 
-def address_of(account: str) -> str | None:
-    """Returns the address that the sign-on provider has verified. Without sign-on, ask your own user database."""
-    url = f"{options.api}/accounts/{quote(account, safe='')}/profile"
+def read(path: str) -> dict[str, Any]:
+    """Returns nothing if the account was deleted."""
+    request = Request(f"{options.api}/accounts/{path}", headers={"Authorization": f"Bearer {TOKEN}"})
     try:
-        with urlopen(Request(url, headers={"Authorization": f"Bearer {TOKEN}"}), timeout=TIMEOUT_SECONDS) as response:
-            profile = json.load(response)
+        with urlopen(request, timeout=TIMEOUT_SECONDS) as response:
+            return dict(json.load(response))
     except HTTPError as error:
         if error.code == 404:
-            return None
+            return {}
         raise
+
+
+def address_of(account: str) -> str | None:
+    """Returns the address that the sign-on provider has verified. Without sign-on, ask your own user database."""
+    path = quote(account, safe="")
+    profile = read(f"{path}/profile")
+    if profile.get("deactivated") or read(path).get("blockedUntilUnixMillis"):
+        return None
     handle: str = profile.get("handle", "")
-    return handle if "@" in handle and handle.isprintable() and not profile.get("deactivated") else None
+    if "@" in handle and handle.isprintable():
+        return handle
+    log.warning("a user has no email address; see address_of")
+    return None
 
 
 def is_meant_for(message: dict[str, Any], recipient: dict[str, Any]) -> bool:
     """A direct message counts unless its chat is muted. In a room, only a mention does."""
-    if message["isApplication"]:
+    # The content is omitted if the message has been deleted meanwhile.
+    if message["isApplication"] or message.get("contentOmitted"):
         return False
     if not message.get("room"):
         return not recipient["muted"]

@@ -8,7 +8,7 @@ import { mergeTests } from "@playwright/test";
 import { test as withClients } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
 import { freePort } from "../support/port.ts";
-import { providerEntry, signOn, staffKeys, test as withSignOn } from "../support/sign_on.ts";
+import { administer, providerEntry, signOn, staffKeys, test as withSignOn } from "../support/sign_on.ts";
 import { startSmtp } from "../support/smtp.ts";
 import { addressOf, message } from "./steps.ts";
 
@@ -89,6 +89,20 @@ test("the example emails a link for a mention or a direct message, once per abse
     await bob.goto(link);
     await expect(message(bob, "confidential").locator(".bubble")).toBeFocused();
     await leave();
+    const ignored = async (act: () => Promise<unknown>) => {
+      const before = acknowledged();
+      await act();
+      await expect.poll(acknowledged).toBeGreaterThan(before);
+      expect(smtp.state.mails).toHaveLength(1);
+    };
+    smtp.state.failures = 1_000;
+    const deleted = await alice.send({ account }, "deleted during an outage");
+    await expect.poll(() => smtp.state.failures).toBeLessThan(1_000);
+    await ignored(() => alice.revoke({ account }, deleted.mid));
+    smtp.state.failures = 0;
+    await administer(cluster, "PUT", `accounts/${account}/block`, { seconds: 3600 });
+    await ignored(() => alice.send({ room }, { text: "while banned", mentions: [account] }));
+    await administer(cluster, "DELETE", `accounts/${account}/block`);
     const direct = await alice.send({ account }, "after his visit");
     await expect.poll(() => smtp.state.mails[1]?.text).toContain(`#account=${alice.account}&mid=${direct.mid}`);
   } catch (error) {
