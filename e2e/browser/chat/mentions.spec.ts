@@ -116,6 +116,15 @@ test("an edit mentions a member, and the writer learns what reaches nobody", asy
   await alice.shows(".mentioned .mention", "@alice");
   await expect(alice.at(".at")).toHaveCount(0);
   await expect.poll(async () => (await bob.receipts({ room })).get(me)).toBe(later.mid);
+
+  const regretted = await bob.send({ room }, "regretted");
+  await expect(alice.at("#announcements")).toContainText("regretted");
+  await bob.revoke({ room }, regretted.mid);
+  await expect(alice.at("#announcements")).not.toContainText("regretted");
+  await alice.page.getByRole("button", { name: "Mentions", exact: true }).click();
+  await alice.shows(".choices button", "the agenda");
+  await bob.removeMember(room, me);
+  await expect(alice.at(".choices button")).toHaveCount(0);
 });
 
 test("a message's link works for both sides, and offers a non-member to join", async ({ open, logIn }) => {

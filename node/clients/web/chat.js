@@ -110,6 +110,9 @@ export class Chat {
     area.onSaved = () => void (this.#unsent.length > 0 && redraw());
     on("changed", ({ conversation }) => this.#refreshHidden(conversation));
     on("message", (message) => this.#received(message));
+    // The last announcement may quote the message.
+    on("revoked", () => this.on.message(""));
+    on("burned", () => this.on.message(""));
     on("edited", (edit) => mentionsAccount(edit, this.me) && this.announce(edit));
     // Later deliveries wait until the code has loaded, so it misses none of the call's signals.
     client.on(

@@ -36,7 +36,15 @@ export function showMentions(chat: Chat): void {
   let token: string | undefined;
   const state = element("p", { className: "hint", role: "status" });
   const more = button("", proceed, { hidden: true });
-  const choices = () => [...found.values()].map((message) => toChoice(chat, message));
+  const everListed = new Set<string>();
+  /** A conversation leaves the list when the user loses access to it. */
+  function choices(): Choice[] {
+    const listed = new Set(chat.conversations.map(({ conversation }) => keyOf(conversation)));
+    for (const key of listed) everListed.add(key);
+    const isGone = (key: string) => everListed.has(key) && !listed.has(key);
+    const shown = [...found.values()].filter(({ conversation }) => !isGone(keyOf(conversation)));
+    return shown.map((message) => toChoice(chat, message));
+  }
   const dialog = showChoices(chat, t`Mentions`, choices, { below: [state, more] });
 
   async function proceed(): Promise<void> {

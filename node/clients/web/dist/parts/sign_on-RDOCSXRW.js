@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-AISLZ2NN.js";import"./chunk-MZUFXXCH.js";import"./chunk-7A37VD2K.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
