@@ -122,18 +122,19 @@ async fn at_standby(
                 text: String::new(),
                 is_generated: false,
             };
-            let messenger = MessengerOptions::default().credential(standby.credential);
+            let messenger = MessengerOptions::default().credential(standby.credential.clone());
             (opening::options(&place.server, "", ""), messenger, password)
         }
     };
     let options = Options { confirm, ..options };
-    let connected = Encryption::connect(options, messenger, store).await;
-    let (encryption, events) = connected.map_err(|error| {
-        unreachable.detail(format!(
-            "the standby refused the login or is down too: {}",
-            sanitize(&error.to_string())
-        ))
-    })?;
+    let (encryption, events) = match Encryption::connect(options, messenger, store).await {
+        Ok(connected) => connected,
+        Err(error) => {
+            let refusal = refusal_of_standby(&place, &key_files, standby.credential).await;
+            let reason = refusal.unwrap_or_else(|| error.to_string());
+            return Err(unreachable.detail(format!("standby: {}", sanitize(&reason))));
+        }
+    };
     set_up_device(terminal, &key_files, (&encryption, false), None).await?;
     let login = Login {
         client: encryption.client().clone(),
@@ -153,6 +154,16 @@ async fn at_standby(
         encryption,
         login,
     })
+}
+
+/// Returns why the standby alone fails a login. With both hosts, the SDK reports the home's outage instead.
+#[tim_macros::boxed]
+async fn refusal_of_standby(place: &Place, key_files: &KeyFiles, credential: String) -> Option<String> {
+    let store = DeviceStore::open(&key_files.device).ok()?;
+    let options = opening::options(&place.server, "", "");
+    let messenger = MessengerOptions::default().credential(credential);
+    let connected = Encryption::connect(options, messenger, store).await;
+    connected.err().map(|error| error.to_string())
 }
 
 /// Returns the server and the password with which a chat returns from the standby. A cluster on Kubernetes
