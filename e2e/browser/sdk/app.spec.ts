@@ -67,6 +67,9 @@ class Device {
     this.fuse = Infinity;
     const credentials = { name: this.name, password: "secret" };
     const messenger = await Messenger.open({ url: this.url, credentials, storage, WebSocket, timeoutMs: 120_000 });
+    messenger.client.on("state", ({ state, error }) => {
+      if (state === "closed" && error) console.error(`${this.name}'s client has closed:`, error);
+    });
     this.death = new Promise((resolve) => {
       this.kill = () => {
         [isAlive, this.isDead] = [false, true];
