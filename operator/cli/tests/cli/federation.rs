@@ -289,13 +289,15 @@ fn saved_key_alone_restores_the_chats_at_a_public_partner() {
     bob.await_output(": with the key alone");
     assert!(alice.finish().success(), "{}", alice.errors());
 
+    // On the new machine, because the old one would forget its home.
+    let of_bob = std::fs::read_to_string(place.folder.path().join("bob.hosts.recovery")).unwrap();
+    let new_home = of_bob.split_whitespace().nth(1).unwrap();
+    let key = format!("--as alice --recovery-file {saved} --device-file new.json");
     run(
-        &place,
-        &format!("network join --cluster gamma {KEY} --device-file new.json --replace"),
+        &machine,
+        &format!("network join --url {new_home} {key} --replace"),
         0,
     );
-    let saved = std::fs::read_to_string(place.folder.path().join(saved)).unwrap();
-    let new_home = saved.split_whitespace().nth(1).unwrap();
     await_that("the old device names the new home", || {
         let output = place.run(&["chat", "--cluster", "alpha", "--as", "alice", "--network"]);
         String::from_utf8_lossy(&output.stderr).contains(new_home)
