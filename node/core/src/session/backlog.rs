@@ -58,6 +58,11 @@ impl Offline {
         !matches!(self, Self::Idle)
     }
 
+    /// Returns whether entries can still become offline messages.
+    pub(super) fn precedes_batches(&self) -> bool {
+        matches!(self, Self::Waiting(_) | Self::Searching(_))
+    }
+
     /// Returns whether the batch being collected has entries of a conversation. No later entry may overtake
     /// them.
     pub(super) fn has_unsent(&self, conversation: ConversationId) -> bool {

@@ -240,6 +240,12 @@ impl Session {
             })
     }
 
+    /// Returns whether an entry from before the login has arrived ahead of the search that would make it an
+    /// offline message. A late push causes that.
+    fn overtakes_first_search(&self, entry: &Entry) -> bool {
+        self.offline.precedes_batches() && !self.search.was_answered() && entry.timestamp_ns < self.login_ns
+    }
+
     /// Sends or skips an entry if it is next and the window allows it. Returns `true` if it did, or if the
     /// position is already past the entry.
     fn try_hand_on(
@@ -254,11 +260,15 @@ impl Session {
         let unsent = self.offline.has_unsent(conversation);
         let answers = self.answers_client(conversation, entry);
         let is_owed = self.owed.waits_for(conversation, entry.seq);
+        let is_offline_message = self.overtakes_first_search(entry) && !is_owed;
         let Some(channel) = self.channels.get_mut(&conversation) else {
             return false;
         };
         if channel.is_past(entry) {
             return true;
+        }
+        if is_offline_message {
+            channel.backlog_until = channel.backlog_until.max(entry.seq);
         }
         let blocked = unsent || (holds_backlog && channel.has_backlog());
         if !channel.is_next(entry) || blocked || self.stopped {

@@ -207,7 +207,7 @@ impl Session {
     }
 
     fn take_positions(&mut self, positions: &[Position], first: bool) {
-        let before_sending = matches!(self.offline, Offline::Waiting(_) | Offline::Searching(_));
+        let before_sending = self.offline.precedes_batches();
         for position in positions {
             let is_empty = position.head <= position.floor.min(position.cursor);
             if !first && is_empty && !self.channels.contains_key(&position.conversation) {

@@ -86,3 +86,24 @@ fn backlog_of_a_new_class_is_read_early_and_sent_once_the_class_is_recorded() {
     let effects = rig.undelivered(&[(CHAT, 0, 2)]);
     assert!(matches!(&effects[..], [Effect::SendOffline { entries, .. }] if entries.len() == 2));
 }
+
+#[test]
+fn push_that_overtakes_the_first_search_is_an_offline_message_if_it_precedes_the_login() {
+    let mut rig = Rig::new(Config::default());
+    rig.event(Event::Registered);
+    rig.event(Event::OfflineRequested);
+    rig.push(1..=2, 0);
+    assert_eq!(written(&rig.fetched(vec![entry(1), entry(2)], 0, 2)), []);
+    let effects = rig.undelivered(&[(CHAT, 0, 2)]);
+    let [Effect::SendOffline { entries, .. }] = &effects[..] else {
+        panic!("{effects:?}");
+    };
+    assert_eq!(entries.len(), 2);
+
+    let live = LOGIN_NS.cast_unsigned() + 1;
+    let mut rig = Rig::new(Config::default());
+    rig.event(Event::Registered);
+    rig.push(live..=live, live - 1);
+    let effects = rig.fetched(vec![entry(live)], live - 1, live);
+    assert_eq!(written(&effects), [(live, Some(1))]);
+}
