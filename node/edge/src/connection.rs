@@ -11,6 +11,7 @@ mod closing;
 mod commands;
 mod confirmations;
 mod frames;
+mod login_watch;
 mod posted;
 mod requests;
 mod socket;
@@ -29,6 +30,7 @@ use commands::mailbox::{self, MailboxUse};
 pub(super) use frames::LOGIN_FRAME_BYTES_MAX;
 use frames::PartialBigData;
 use futures::future::BoxFuture;
+use login_watch::LoginWatch;
 use socket::last_words;
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -81,6 +83,8 @@ pub(crate) struct Connection {
     armed: Option<Moment>,
     unflushed: bool,
     close_by: Option<Moment>,
+    /// Set from the start of a login until the next read.
+    login_watch: Option<Box<LoginWatch>>,
     /// Set from the login until presence lookups find the session.
     registering_until: Option<Moment>,
     /// Set if the client was rejected temporarily.
@@ -175,6 +179,7 @@ impl Connection {
             armed: None,
             unflushed: false,
             close_by: None,
+            login_watch: None,
             registering_until: None,
             turned_away: None,
             probe: Probe::default(),
@@ -347,6 +352,9 @@ impl Connection {
                 return Poll::Pending;
             }
             operation.waits_for_reader = false;
+            if let Some(watch) = self.login_watch.as_mut().filter(|_| self.live.is_none()) {
+                watch.poll(socket, context);
+            }
             let continuation = std::task::ready!(operation.work.as_mut().poll(context));
             self.operations.pop_front();
             if self.operations.is_empty() {

@@ -18,7 +18,8 @@ use tokio_tungstenite::tungstenite::{Error, Message, protocol::CloseFrame};
 impl Connection {
     pub(super) fn poll_read(&mut self, socket: &mut Socket, context: &mut Context<'_>) -> Poll<Wake> {
         loop {
-            let Poll::Ready(read) = socket.poll_next_unpin(context) else {
+            let ahead = self.login_watch.take().and_then(|watch| watch.next);
+            let Poll::Ready(read) = ahead.map_or_else(|| socket.poll_next_unpin(context), Poll::Ready) else {
                 return self.poll_unfinished(context);
             };
             if matches!(read, Some(Ok(_))) {

@@ -93,11 +93,21 @@ pub(super) async fn admit(
 /// Logs out an account's sessions of the given classes in this data centre.
 #[crate::boxed]
 pub(super) async fn log_out_classes(runtime: &Runtime, account: &AccountId, classes: &[DeviceClass]) {
-    if classes.is_empty() {
-        return;
+    if !classes.is_empty() {
+        log_out_among(runtime, account, known(runtime, account).await, classes).await;
     }
+}
+
+/// Logs out those of an account's `sessions` that have one of the classes.
+#[crate::boxed]
+pub(super) async fn log_out_among(
+    runtime: &Runtime,
+    account: &AccountId,
+    sessions: Vec<SessionEntry>,
+    classes: &[DeviceClass],
+) {
     let mut ended = Vec::new();
-    for entry in known(runtime, account).await {
+    for entry in sessions {
         if classes.contains(&entry.class) {
             runtime.log_out_session(&entry);
             let account = account.clone();

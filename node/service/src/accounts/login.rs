@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tim_core::device::credential::Purpose;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::proof::Proof;
@@ -50,29 +51,35 @@ pub struct LoggedIn {
 }
 
 /// Authenticates a login by device credential, bot credential, token or password, and admits it.
+/// The caller sets `has_left` once the client has disconnected. The login then replaces no session.
 #[crate::boxed]
-pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result<LoggedIn, Error> {
+pub async fn log_in(
+    accounts: &Accounts,
+    auth: &TimAuth,
+    from: IpAddr,
+    has_left: &AtomicBool,
+) -> Result<LoggedIn, Error> {
     let requester = Requester::client(from);
     if let Some(credential) = credential_of(auth) {
         let principal = by_credential(accounts, (auth, credential), requester).await?;
-        return admit(accounts, auth, principal).await;
+        return admit(accounts, auth, principal, has_left).await;
     }
     let token = auth.token.as_ref().filter(|token| !token.is_empty());
     let Some(token) = token else {
         let verified = by_password(accounts, auth, requester)
             .await?
             .ok_or(Error::WrongPassword)?;
-        return admit(accounts, auth, Authenticated::verified(verified, auth)).await;
+        return admit(accounts, auth, Authenticated::verified(verified, auth), has_left).await;
     };
     if let Token::Text(text) = token
         && text.starts_with(BOT_PREFIX)
     {
         let principal = by_bot_credential(accounts, (auth, text.as_str()), requester).await?;
-        return admit(accounts, auth, principal).await;
+        return admit(accounts, auth, principal, has_left).await;
     }
     let by_token = by_token(accounts, (auth, token), requester);
     if let Some(principal) = by_token.await? {
-        match admit(accounts, auth, principal).await {
+        match admit(accounts, auth, principal, has_left).await {
             // Another login claimed the token first, perhaps from this client before its connection broke.
             Err(Error::WrongToken) => {}
             decided => return decided,
@@ -89,7 +96,7 @@ pub async fn log_in(accounts: &Accounts, auth: &TimAuth, from: IpAddr) -> Result
     };
     let verified = by_password(accounts, &password_alone, requester).await?;
     let verified = verified.ok_or(Error::WrongToken)?;
-    admit(accounts, auth, Authenticated::verified(verified, auth)).await
+    admit(accounts, auth, Authenticated::verified(verified, auth), has_left).await
 }
 
 /// Authenticates like [`log_in`], but registers no device and opens no session. It refuses a login token,
@@ -152,7 +159,12 @@ async fn by_password(
 
 /// Checks blocks and session limits, registers the device and claims the token.
 #[crate::boxed]
-async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) -> Result<LoggedIn, Error> {
+async fn admit(
+    accounts: &Accounts,
+    auth: &TimAuth,
+    principal: Authenticated,
+    has_left: &AtomicBool,
+) -> Result<LoggedIn, Error> {
     let Authenticated {
         account,
         domain,
@@ -226,7 +238,10 @@ async fn admit(accounts: &Accounts, auth: &TimAuth, principal: Authenticated) ->
         token.claim(&accounts.runtime, auth, &grant, stamp).await?;
     }
     if device.is_explicit() {
-        devices::log_out_classes(&accounts.runtime, &account, &[class]).await;
+        let sessions = devices::known(runtime, &account).await;
+        if !has_left.load(Ordering::Relaxed) {
+            devices::log_out_among(runtime, &account, sessions, &[class]).await;
+        }
     }
     Ok(LoggedIn {
         account,

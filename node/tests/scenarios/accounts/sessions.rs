@@ -4,6 +4,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::databases::Databases;
+use crate::support::messenger::messenger_auth;
 use crate::support::person::{by_token, of_class};
 use crate::support::raw::{self, Raw};
 use crate::support::stream::big_frame;
@@ -443,4 +444,33 @@ async fn a_token_works_once_in_the_whole_cluster(nodes: usize) {
     assert_eq!(accepted[0].n.as_deref(), Some(bob.as_str()));
     let refused = answers.iter().filter(|ack| !ack.ok);
     refused.for_each(|ack| assert_eq!(refusal(ack).0, 4115));
+}
+
+#[tim_macros::scenario]
+async fn login_of_a_client_that_has_left_evicts_no_session() {
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nlogin_interval_seconds = 0\n").await;
+    cluster.register(0, "bob").await;
+    let mut abandoned = 0;
+    for device in [Some("phone"), None] {
+        for sends_close_frame in [false, true] {
+            let mut successor = Raw::messenger(cluster.port(0), "bob", device, Encoding::Thrift).await;
+            let mut earlier = Raw::connect(cluster.port(0)).await;
+            cluster.pause(0);
+            earlier
+                .send_struct(Command::Auth, &messenger_auth("bob", device))
+                .await;
+            if sends_close_frame {
+                earlier.close().await;
+            } else {
+                drop(earlier);
+            }
+            cluster.resume(0);
+            abandoned += 1;
+            support::eventually("the login ends", async || {
+                cluster.log(0).matches("disconnected during its login").count() == abandoned
+            })
+            .await;
+            successor.ping().await;
+        }
+    }
 }

@@ -8,6 +8,7 @@ use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::session::{Live, frames};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_node_runtime::clock;
 use tim_node_runtime::server_number;
@@ -66,16 +67,18 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     } else {
         "login"
     };
+    let has_left = Arc::clone(&connection.login_watch.insert(Box::default()).has_left);
     let work = async move {
-        match login::log_in(&accounts, &auth, from).await {
-            Ok(logged_in) => Ok((logged_in, auth)),
+        match login::log_in(&accounts, &auth, from, &has_left).await {
+            Ok(logged_in) => Ok((!has_left.load(Ordering::Relaxed)).then_some((logged_in, auth))),
             Err(error) => Err(addresses.explain_refused_login(&auth, error).await),
         }
     };
     connection.wait(
         Priority::Login.scope(connection.edge.watch(kind, work)),
         move |connection, outcome| match outcome {
-            Ok((logged_in, auth)) => {
+            Ok(None) => tracing::debug!("a client has disconnected during its login"),
+            Ok(Some((logged_in, auth))) => {
                 connection
                     .edge
                     .logins
