@@ -7,6 +7,9 @@ use crate::request_load::unless_expedited;
 use futures::future::BoxFuture;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
+use tim_telemetry::slow;
+use tim_telemetry::waits::{self, Cause};
+use tokio::time::Instant;
 
 impl Runtime {
     /// Learns of every commit so far in the databases that hold these IDs. On a busy node it waits for the
@@ -43,7 +46,13 @@ impl Runtime {
                     tokio::time::sleep(Duration::from_millis(left_ms)).await;
                 }
             };
-            if due <= clock::now() || unless_expedited(in_cycle).await.is_none() {
+            let pause = Duration::from_millis(due.since_ms(clock::now()));
+            let since = Instant::now();
+            let has_read = !pause.is_zero() && unless_expedited(in_cycle).await.is_some();
+            if slow::is_worth_explaining(pause) {
+                waits::note(Cause::Pacing, "", since, Instant::now().min(since + pause));
+            }
+            if !has_read {
                 self.journal.read_at(&names, clock::now()).await;
             }
             databases.changes_before(request)

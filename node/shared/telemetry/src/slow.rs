@@ -232,10 +232,18 @@ pub fn observe(ended: &Ended, span: &mut Span) {
         if duration < recorder.threshold && ended.server_error.is_none() {
             return;
         }
+        // A message is never paced. Paced requests would otherwise use up the rate limit, and hide it.
+        if ended.message.is_none() && ended.server_error.is_none() {
+            let paced = waits::paced(&waits::of_task(ended.since), ended.since, now);
+            if duration.saturating_sub(paced) < recorder.threshold {
+                return;
+            }
+        }
         if !recorder.state().admit(Class::Request, now) {
             return;
         }
         waits.extend(waits::of_task(ended.since));
+        waits.retain(|wait| wait.cause != Cause::Pacing || ended.message.is_none());
         waits.sort_by_key(|wait| Reverse(wait.duration()));
         waits.truncate(waits::PER_REQUEST_MAX);
         recorder.record(Class::Request, ended, &waits, now, span);

@@ -25,6 +25,8 @@ const UNCOLLECTED_MAX: Duration = Duration::from_secs(5);
 /// What a request has waited for. Where two waits overlap, the later variant is the more specific one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
+    /// The next cycle of a busy node. This wait is intended, so it does not make a request slow.
+    Pacing,
     /// The recipient's confirmation of a delivery.
     Client,
     /// The lookup of the recipients' sessions.
@@ -43,7 +45,8 @@ pub enum Cause {
 }
 
 impl Cause {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
+        Self::Pacing,
         Self::Client,
         Self::Presence,
         Self::Peer,
@@ -57,6 +60,7 @@ impl Cause {
     /// Returns the name in telemetry, in the status and between nodes.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Pacing => "pacing",
             Self::Client => "client",
             Self::Presence => "presence",
             Self::Peer => "peer",
@@ -209,9 +213,32 @@ pub(crate) fn timeline(waits: &[Wait], from: Instant, until: Instant) -> Vec<Wai
     divided
 }
 
+/// Returns how much of the time from `from` to `until` was spent on pacing alone.
+pub(crate) fn paced(waits: &[Wait], from: Instant, until: Instant) -> Duration {
+    if !waits.iter().any(|wait| wait.cause == Cause::Pacing) {
+        return Duration::ZERO;
+    }
+    let divided = timeline(waits, from, until);
+    let pacing = divided.iter().filter(|wait| wait.cause == Cause::Pacing);
+    pacing.map(Wait::duration).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pacing_counts_once_and_excuses_no_other_wait() {
+        let start = Instant::now();
+        let at = |millis| start + Duration::from_millis(millis);
+        let wait = |cause, from, until| Wait::new(cause, "", at(from), at(until));
+        let waits = [
+            wait(Cause::Pacing, 0, 600),
+            wait(Cause::Pacing, 300, 900),
+            wait(Cause::Database, 800, 1_500),
+        ];
+        assert_eq!(paced(&waits, at(100), at(1_500)), Duration::from_millis(700));
+    }
 
     #[test]
     fn each_moment_of_a_request_goes_to_its_most_specific_wait() {

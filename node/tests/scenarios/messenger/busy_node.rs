@@ -4,12 +4,12 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use super::events::typing_precedes;
-use crate::support::TestCluster;
 use crate::support::caches::{SyncedList, counted};
 use crate::support::messenger::{in_room, messenger_auth, with_peer};
 use crate::support::people::OPEN;
 use crate::support::person::Person;
 use crate::support::raw::Raw;
+use crate::support::{TestCluster, eventually};
 use futures::future::join_all;
 use std::time::Duration;
 use tim_wire::Encoding;
@@ -245,4 +245,24 @@ async fn lists_and_events_are_correct_on_a_busy_node() {
     Box::pin(room.syncs_share_cycles_that_an_interactive_request_does_not_wait_for(admin_port)).await;
     Box::pin(room.removed_member_gets_and_causes_no_events(mid)).await;
     Box::pin(room.reads_share_a_frame_for_a_session_that_opts_in(&cluster, mid)).await;
+}
+
+#[tim_macros::scenario]
+async fn wait_for_the_cycle_does_not_make_a_request_slow() {
+    let databases = ["d0", "d1", "d2", "d3"];
+    let mut cluster = TestCluster::prepare(1, &databases);
+    cluster.telemetry = "slow_request_millis = 200\n".to_owned();
+    cluster.run_all().await;
+    let mut people = Vec::new();
+    for number in 0..MEMBERS {
+        let mut person = join(&cluster, 0, &format!("member{number}")).await;
+        people.push((SyncedList::load(&mut person).await, person));
+    }
+    eventually("syncs wait for longer than the threshold", async || {
+        let began = Instant::now();
+        join_all(people.iter_mut().map(|(list, person)| list.sync(&mut person.raw))).await;
+        began.elapsed() > Duration::from_millis(300)
+    })
+    .await;
+    assert!(!cluster.log(0).contains("operation=\"conversations\""));
 }
