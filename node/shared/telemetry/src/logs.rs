@@ -12,8 +12,8 @@ use tracing_subscriber::{EnvFilter, Layer};
 pub(crate) type BoxedLayer<S> = Box<dyn Layer<S> + Send + Sync>;
 
 /// Libraries that log every unreachable or misbehaving peer. The node reports what matters once. A filter
-/// that names one of them enables it again.
-const QUIET: &str = "openraft=off,libp2p=off,yamux=off";
+/// that names one of them enables it again. PostgreSQL sends a notice for each `IF NOT EXISTS` that skips.
+const QUIET: &str = "openraft=off,libp2p=off,yamux=off,sqlx::postgres::notice=warn";
 
 /// Builds the filter from `RUST_LOG`, or else from the configuration. A mistake in it never hides warnings.
 pub(crate) fn filter(configured: &str, environment: &Environment) -> EnvFilter {

@@ -21,7 +21,7 @@ use tracing_subscriber::{EnvFilter, Layer, Registry};
 
 /// Excludes the exporters' own activity, or every batch would cause another. Also excludes library spans,
 /// whose names this project cannot keep stable.
-const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,opentelemetry_sdk=off,opentelemetry_otlp=off,opentelemetry-otlp=off,openraft=off,libp2p=off,yamux=off";
+const EXPORT_FILTER: &str = "info,kube_runtime=off,kube_client=off,h2=off,hyper=off,hyper_util=off,tonic=off,tower=off,opentelemetry=off,opentelemetry_sdk=off,opentelemetry_otlp=off,opentelemetry-otlp=off,openraft=off,libp2p=off,yamux=off,sqlx::postgres::notice=warn";
 
 /// Telemetry could not be set up; the process can run without it.
 #[derive(Debug, thiserror::Error)]
