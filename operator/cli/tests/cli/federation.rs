@@ -25,6 +25,21 @@ fn await_note(chat: &Running, text: &str) {
     await_that(text, || chat.errors().contains(text));
 }
 
+/// Waits until Alice's standby can take over, and her home has sent it everything so far. An active standby
+/// still lags by up to a second, and a login there to look would race with the writes that it waits for.
+fn await_standby(place: &Place) {
+    const UNSENT: &str = "SELECT (SELECT count(*) FROM tim_owed)
+        + (SELECT count(*) FROM tim_hosting_task WHERE kind = 1 AND due_ms < (unixepoch() + 60) * 1000)";
+    await_that("the standby is active", || {
+        run(place, "network find --cluster alpha --as alice -o json", 0)
+            .contains("\"standbyState\": \"active\"")
+    });
+    let home = rusqlite::Connection::open(place.folder.path().join(".tim/alpha/data/sqlite.db")).unwrap();
+    await_that("the standby has Alice's events and account", || {
+        home.query_row(UNSENT, [], |row| row.get::<_, i64>(0)).unwrap() == 0
+    });
+}
+
 /// Returns the word after `prefix`.
 fn word_after(text: &str, prefix: &str) -> String {
     let rest = text.split_once(prefix).unwrap().1;
@@ -188,10 +203,7 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
     alice.type_line("/name Bob");
     alice.type_line("before the outage");
     bob.await_output(": before the outage");
-    await_that("the standby has Alice's chats", || {
-        run(&place, "network find --cluster alpha --as alice -o json", 0)
-            .contains("\"standbyState\": \"active\"")
-    });
+    await_standby(&place);
     assert!(run(&place, "status --cluster alpha", 0).contains(" active, addresses "));
 
     run(&place, "down alpha", 0);
@@ -269,11 +281,8 @@ fn saved_key_alone_restores_the_chats_at_a_public_partner() {
     alice.type_line("/name Bob");
     alice.type_line("before the loss");
     bob.await_output(": before the loss");
-    await_that("the standby has Alice's chats", || {
-        run(&place, "network find --cluster alpha --as alice -o json", 0)
-            .contains("\"standbyState\": \"active\"")
-    });
     assert!(alice.finish().success(), "{}", alice.errors());
+    await_standby(&place);
     run(&place, "down alpha", 0);
 
     let refusal = run(&place, "network join --cluster beta --as alice", 1);
