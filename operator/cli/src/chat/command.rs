@@ -12,7 +12,7 @@ const ROOM_USAGE: &str =
 pub(super) const HELP: [&str; 29] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
     "/burn NUMBER          erase a message on both sides",
-    "/history [COUNT]      show recent messages in this conversation (default: 10)",
+    "/history [COUNT]      show recent messages in this conversation (default: 10, at most 100)",
     "/archive [ID]         list the imported conversations, or show one's last 100 messages",
     "/friends              list your friends",
     "/requests             list the open friend requests and room invitations",
