@@ -15,6 +15,9 @@ const KEPT: Duration = Duration::from_secs(120);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 /// Most messages in flight. Further ones get no explanation.
 const MESSAGES_MAX: usize = 65_536;
+/// Most messages per second that get an explanation although their time in the shard is not slow by itself.
+/// On a saturated node, every message is such a one, and hardly any is recorded.
+const BORDERLINE_MAX: u32 = 32;
 
 #[derive(Debug)]
 struct Arrival {
@@ -31,6 +34,8 @@ pub(super) struct Delays {
     /// When a fence last refused a statement.
     fenced: Option<Instant>,
     swept: Instant,
+    /// When the current second of [`BORDERLINE_MAX`] began, and its count.
+    borderline: (Instant, u32),
 }
 
 impl Delays {
@@ -41,6 +46,7 @@ impl Delays {
             now,
             fenced: None,
             swept: now,
+            borderline: (now, 0),
         }
     }
 
@@ -78,12 +84,22 @@ impl Delays {
         self.fenced = Some(self.now);
     }
 
+    fn admits_borderline(&mut self) -> bool {
+        let (began, count) = &mut self.borderline;
+        if self.now >= *began + Duration::from_secs(1) {
+            (*began, *count) = (self.now, 0);
+        }
+        *count = count.saturating_add(1);
+        *count <= BORDERLINE_MAX
+    }
+
     /// Files the waits of a message that leaves the shard, if it was slow.
     pub(super) fn left(&mut self, key: MessageKey, conversation: ConversationId, databases: &Databases) {
         let Some(Arrival { at, home }) = self.arrivals.remove(&key) else {
             return;
         };
-        if !slow::is_worth_explaining(self.now.duration_since(at)) {
+        let took = self.now.duration_since(at);
+        if !slow::is_worth_explaining(took) || !(slow::is_slow(took) || self.admits_borderline()) {
             return;
         }
         waits::attach(key.0, || {
@@ -132,5 +148,21 @@ impl ForShard {
             waits::note(Cause::Database, database.as_str(), self.since, Instant::now());
             waits::hand_over(shard);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn borderline_messages_are_explained_at_a_limited_rate() {
+        let mut delays = Delays::new();
+        let mut admitted = 0;
+        for _ in 0..3_000 {
+            admitted += u32::from(delays.admits_borderline());
+            delays.now += Duration::from_millis(1);
+        }
+        assert_eq!(admitted, 3 * BORDERLINE_MAX);
     }
 }
