@@ -1,4 +1,4 @@
-//! Under checked chat: a failed canary, a move to another StorageClass, and two lost machines.
+//! Under checked chat: a failed canary, a move to another StorageClass, and lost machines.
 
 use anyhow::Context as _;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -22,11 +22,26 @@ async fn full_a_killed_canary_stops_an_update_and_nodes_are_replaced() -> anyhow
         chat.until_all_chat(5).await?;
         change_the_class(sandbox, &cluster).await?;
         chat.until_all_chat(5).await?;
-        for replacer in [Replacer::Administrator, Replacer::Operator] {
-            lose_a_machine(sandbox, &cluster, replacer).await?;
-            chat.until_all_chat(5).await?;
-        }
+        lose_a_machine(sandbox, &cluster, Replacer::Administrator).await?;
+        chat.until_all_chat(5).await?;
         eprintln!("nodes replaced: {:?}", chat.end().await?);
+        Ok(())
+    })
+    .await
+}
+
+/// It needs a new cluster: after a replacement, no pod may have a machine to itself.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn full_the_operator_replaces_the_pod_of_a_lost_machine() -> anyhow::Result<()> {
+    Sandbox::run("lost", async |sandbox| {
+        let cluster = Cluster::of_the_examples(sandbox).await?;
+        let server = cluster.service().await?;
+        let mut chat = Chat::start(&Plan::named("lost"), |_| server.clone()).await?;
+        chat.until_all_chat(5).await?;
+        lose_a_machine(sandbox, &cluster, Replacer::Operator).await?;
+        chat.until_all_chat(5).await?;
+        eprintln!("node replaced: {:?}", chat.end().await?);
         Ok(())
     })
     .await
