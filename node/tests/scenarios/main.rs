@@ -75,6 +75,7 @@ mod administration {
     mod admin_tls;
     mod administered_rooms;
     mod administrators;
+    mod app_logins;
     mod bot_accounts;
     mod bots;
     mod bulk_import;

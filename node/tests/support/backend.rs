@@ -4,7 +4,7 @@ use super::TestCluster;
 use super::administered::Administered;
 use super::messenger::messenger_auth;
 use jsonwebtoken::{EncodingKey, Header};
-use serde_json::json;
+use serde_json::{Value, json};
 use tim_wire::{TimAuth, Token};
 
 pub const APP_PROFILE: &str = "[security]\nprofile = \"app\"\n";
@@ -43,4 +43,16 @@ pub fn login_signed_with(secret: &str, subject: &str, seconds: i64) -> TimAuth {
 pub fn named(name: &str) -> String {
     let escaped: String = name.bytes().map(|byte| format!("%{byte:02X}")).collect();
     format!("name:{escaped}")
+}
+
+/// Calls the admin API with a token, and requires the status.
+pub async fn call(it: &Administered, token: &str, what: (&str, &str), body: Value, status: u16) -> Value {
+    let (found, response) = it.call(0, token, what, body).await;
+    assert_eq!(found, status, "{what:?}: {response}");
+    response
+}
+
+/// The same as the administrator.
+pub async fn api(it: &Administered, method: &str, path: &str, body: Value, status: u16) -> Value {
+    call(it, &it.admin, (method, path), body, status).await
 }
