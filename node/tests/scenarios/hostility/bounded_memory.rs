@@ -1,5 +1,5 @@
 //! The memory that clients can make a node hold is bounded, whatever they send and however slowly. Each test
-//! checks a row of the table in docs/explanation/threat-model.md, most of them against the memory of a node's
+//! checks a row of the table in docs/reference/memory.md, most of them against the memory of a node's
 //! process.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
@@ -29,7 +29,7 @@ fn peak_kib(cluster: &TestCluster) -> usize {
 #[ignore = "starts processes"]
 async fn partial_frames_before_login_stay_within_the_documented_memory() {
     const CONNECTIONS: usize = 3_000;
-    /// The bound per connection in docs/explanation/threat-model.md.
+    /// The bound per connection in docs/reference/memory.md.
     const STATED_KIB: usize = 48;
     let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\nlogin_timeout_millis = 300000\n").await;
     let (_, bob_id) = cluster.friends("alice", "bob").await;
@@ -324,7 +324,7 @@ async fn unread_live_streams_stay_within_the_documented_memory() {
     /// Nearly the largest frame, and more than a socket buffers.
     const FRAME: usize = 8 * MIB - KIB;
     const UNREAD_MAX: usize = 32 * MIB;
-    /// From docs/explanation/threat-model.md: stream frames in flight, and the frames that each core is
+    /// From docs/reference/memory.md: stream frames in flight, and the frames that each core is
     /// processing.
     const IN_FLIGHT: usize = 16 * MIB;
     const PER_CORE: usize = 40 * MIB;

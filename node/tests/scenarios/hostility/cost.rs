@@ -1,5 +1,5 @@
 //! The cost of a request grows with its response, not with the stored content. `cost/operations.txt` lists
-//! every operation, and "Cost of a request" in docs/explanation/threat-model.md states the bounds.
+//! every operation, and "Cost of a request" in docs/reference/memory.md states the bounds.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 
