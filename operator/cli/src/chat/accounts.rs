@@ -159,15 +159,26 @@ fn may_exist(rejection: &Rejection) -> bool {
             .starts_with(protocol::INVITATION_CODE_REQUIRED.code)
 }
 
-/// Returns whether `accounts.registration` caused the refusal, which then says nothing about the name.
+/// Returns whether the cluster's settings caused the refusal, which then says nothing about the name.
 pub(super) fn is_restricted(rejection: &Rejection) -> bool {
     let causes = [
         &protocol::INVITATION_CODE_REQUIRED,
         &protocol::INVITATION_CODE_INVALID,
         &protocol::INVITATION_CODE_BUSY,
-        &protocol::REGISTRATION_CLOSED,
     ];
-    causes.iter().any(|cause| rejection.info.starts_with(cause.code))
+    // Registration is closed, or another system gives out the names.
+    rejection.code() == Some(ErrorCode::Interface)
+        || causes.iter().any(|cause| rejection.info.starts_with(cause.code))
+}
+
+/// Explains why a name can neither log in with the user's password nor register.
+pub(super) fn password_refused(name: &str, login: &Rejection, registration: &Rejection) -> Failure {
+    if registration.code() != Some(ErrorCode::HasExist) {
+        return not_registered(name, registration);
+    }
+    let observed = format!("\"{name}\" is registered with a different password ({login})");
+    Failure::new(&command_line::ACCOUNT_REFUSED, observed)
+        .remedy("check the password, or choose another name with --as")
 }
 
 pub(super) fn not_registered(name: &str, rejection: &Rejection) -> Failure {
@@ -221,6 +232,35 @@ mod tests {
         assert_eq!(mode & 0o777, 0o600);
         assert_eq!(Accounts::open(&path, "").unwrap().get("alice"), Some(&account));
         assert_eq!(Accounts::id_of(&path, "", "alice").as_deref(), Some("id"));
+    }
+
+    #[test]
+    fn only_a_taken_name_is_reported_as_having_another_password() {
+        let rejection = |number, info: &str| Rejection {
+            number,
+            info: info.to_owned(),
+        };
+        let login = rejection(4105, "the name or password is wrong");
+        let explain = |number, info| password_refused("erin", &login, &rejection(number, info)).to_string();
+
+        let taken = explain(4101, "has exist");
+        assert!(
+            taken.contains("is registered with a different password"),
+            "{taken}"
+        );
+        for (number, info, suggests_password) in [
+            (4107, "TIM-P109 users come from a JWT issuer", true),
+            (4107, "TIM-P158 registration is closed", true),
+            (4105, "TIM-P156 registration needs an invitation code", true),
+            (5104, "TIM-P103 too many registrations", false),
+        ] {
+            let shown = explain(number, info);
+            assert!(
+                shown.contains(info) && !shown.contains("is registered"),
+                "{shown}"
+            );
+            assert_eq!(shown.contains("TIM_PASSWORD"), suggests_password, "{shown}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Finds an account's password and logs in.
 
-use super::accounts::{Accounts, DOMAIN, is_restricted, not_registered, sign_up};
+use super::accounts::{Accounts, DOMAIN, is_restricted, not_registered, password_refused, sign_up};
 use super::keys::{self, KeyFiles};
 use super::{Place, password};
 use crate::failure::{Failure, Outcome};
@@ -128,14 +128,7 @@ impl Attempt<'_> {
                 let login = self.connect(password, false).await;
                 login.map_err(|error| self.failure(&error))
             }
-            Err(AccountError::Refused(refusal)) if is_restricted(&refusal) => {
-                Err(not_registered(name, &refusal))
-            }
-            Err(AccountError::Refused(_)) => {
-                let observed = format!("\"{name}\" is registered with a different password ({refused})");
-                Err(Failure::new(&command_line::ACCOUNT_REFUSED, observed)
-                    .remedy("check the password, or choose another name with --as"))
-            }
+            Err(AccountError::Refused(refusal)) => Err(password_refused(name, &refused, &refusal)),
             Err(error) => Err(Failure::new(&command_line::SERVER_UNREACHABLE, error.to_string())),
         }
     }
