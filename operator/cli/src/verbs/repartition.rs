@@ -152,7 +152,10 @@ impl<'a> Context<'a> {
     async fn status(&self, arguments: &RepartitionStatusArguments) -> Outcome {
         let cluster = find_cluster(self.target, arguments.cluster.as_deref()).await?;
         let all = self.target.repartitions(&cluster).await?;
-        let mut object = select(all, &cluster, arguments.name.as_deref())?;
+        let mut object = select(all.clone(), &cluster, arguments.name.as_deref())?;
+        if let Some(note) = others_unfinished(all, &object) {
+            self.terminal.message(note);
+        }
         if !phase(&object).is_final() && self.target.check_changeable(&cluster).await.is_err() {
             self.terminal
                 .message("warning: tim up is not running, so this status may be out of date");
@@ -275,6 +278,21 @@ fn check_one_running(all: &[TimRepartition], cluster: &str) -> Outcome<()> {
     }
     let observed = format!("{cluster} has several running repartitions: {}", names.join(", "));
     Err(Failure::usage(observed).remedy("name one of them after the cluster"))
+}
+
+/// Names the further repartitions that run or wait, because a status shows only one.
+fn others_unfinished(mut all: Vec<TimRepartition>, shown: &TimRepartition) -> Option<String> {
+    order_by_turn(&mut all);
+    all.retain(|object| !phase(object).is_final() && object.name_any() != shown.name_any());
+    if all.is_empty() {
+        return None;
+    }
+    let names: Vec<String> = all.iter().take(NAMES_MAX).map(ResourceExt::name_any).collect();
+    Some(format!(
+        "{} more running or queued: {}",
+        all.len(),
+        names.join(", ")
+    ))
 }
 
 /// Returns the named repartition, or else the active one, or else the latest.

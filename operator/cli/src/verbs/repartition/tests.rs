@@ -147,6 +147,11 @@ fn default_selection_is_the_running_one_then_the_queue_then_the_latest() {
         select(all.clone(), "chat", Some("old")).unwrap().name_any(),
         "old"
     );
+    assert_eq!(
+        others_unfinished(all.clone(), &all[3]).as_deref(),
+        Some("1 more running or queued: queued")
+    );
+    assert_eq!(others_unfinished(all[..3].to_vec(), &all[2]), None);
     assert!(check_one_running(&all, "chat").is_ok());
     let concurrent = [all.clone(), vec![object("other", Phase::Copying, 4)]].concat();
     let ambiguous = check_one_running(&concurrent, "chat").unwrap_err();
