@@ -23,6 +23,21 @@ use tokio::time::Instant;
 /// Without `--timeout`, how long running nodes may take to report the partition map.
 const MAP_WAIT_MAX: Duration = Duration::from_secs(30);
 const MAP_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Explains that the operator chooses the slots. Managed databases exclude Manual mode, so it is no remedy there.
+pub(super) fn refuse_manual_change(cluster: &str, has_managed_databases: bool) -> Failure {
+    let (setting, remedy) = if has_managed_databases {
+        let remedy = format!("change their number with tim scale {cluster} --databases N");
+        ("spec.managedDatabases", remedy)
+    } else {
+        let remedy = "edit spec.partitioning.layout or the weights, or set spec.partitioning.mode to Manual";
+        ("partitioning.mode: Declarative or Balanced", remedy.to_owned())
+    };
+    let observed = format!("{cluster} has {setting}, which would undo this change");
+    Failure::new(&command_line::LAYOUT_IS_DECLARATIVE, observed)
+        .remedy(remedy)
+        .exit(Exit::Refused)
+}
 /// The space of a short message with its indexes.
 const ASSUMED_ROW_BYTES: u64 = 500;
 
@@ -73,10 +88,10 @@ impl Context<'_> {
             observed = self.target.observe(&cluster).await?;
         }
         if observed.declarative {
-            let observed = format!(
-                "{cluster} has partitioning.mode: Declarative or Balanced, which would undo this change"
-            );
-            return Err(Failure::new(&command_line::LAYOUT_IS_DECLARATIVE, observed).exit(Exit::Refused));
+            return Err(refuse_manual_change(
+                &cluster,
+                !observed.managed_databases.is_empty(),
+            ));
         }
         Ok(observed)
     }

@@ -162,6 +162,20 @@ fn default_selection_is_the_running_one_then_the_queue_then_the_latest() {
     }
 }
 
+#[test]
+fn refused_manual_change_advises_only_what_the_cluster_allows() {
+    let managed = start::refuse_manual_change("chat", true).to_string();
+    assert!(
+        managed.contains("tim scale chat --databases") && !managed.contains("Manual"),
+        "{managed}"
+    );
+    let listed = start::refuse_manual_change("chat", false).to_string();
+    assert!(
+        listed.contains("mode to Manual") && !listed.contains("tim scale"),
+        "{listed}"
+    );
+}
+
 fn copying(percent: i32) -> TimRepartition {
     let mut settings = manual(false);
     settings["throttle"] = json!({"rowsPerSecond": 5000});
