@@ -1,5 +1,6 @@
 //! The databases that the operator creates and retires.
 
+use super::Verdict;
 use crate::table::{WIDTH_MAX, wrap};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -28,7 +29,13 @@ pub(crate) fn rows(status: &TimClusterStatus) -> Vec<ManagedDatabaseRow> {
 }
 
 /// Neighbours with the same state and message share a line.
-pub(super) fn lines(rows: &[ManagedDatabaseRow]) -> Vec<String> {
+///
+/// `Serving` only says that a database has its share of the data, so it is left out while nothing is served.
+pub(super) fn lines(rows: &[ManagedDatabaseRow], verdict: Verdict) -> Vec<String> {
+    let misleads = |row: &ManagedDatabaseRow| {
+        verdict == Verdict::Unavailable && row.state == "Serving" && row.message.is_empty()
+    };
+    let rows: Vec<&ManagedDatabaseRow> = rows.iter().filter(|row| !misleads(row)).collect();
     if rows.is_empty() {
         return Vec::new();
     }

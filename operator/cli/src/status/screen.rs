@@ -33,7 +33,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     lines.extend(footer(status, now));
     lines.extend(rollout(status));
     lines.extend(layout(status));
-    lines.extend(super::managed::lines(&status.managed_databases));
+    lines.extend(super::managed::lines(&status.managed_databases, status.verdict));
     if let Some(rewind) = &status.rewind {
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
     }

@@ -103,6 +103,23 @@ fn headline_shows_verdict_reason_and_code() {
 }
 
 #[test]
+fn unavailable_cluster_shows_no_database_as_serving() {
+    let row = |name: &str, state: &str| crate::status::managed::ManagedDatabaseRow {
+        name: name.into(),
+        state: state.into(),
+        message: String::new(),
+    };
+    let mut status = document();
+    status.managed_databases = vec![row("db-1", "Serving"), row("db-2", "Provisioning")];
+    for (verdict, shows_serving) in [(Verdict::Degraded, true), (Verdict::Unavailable, false)] {
+        status.verdict = verdict;
+        let screen = lines(&status, Detail::default(), Timestamp::UNIX_EPOCH).join("\n");
+        assert!(screen.contains("db-2: Provisioning"), "{screen}");
+        assert_eq!(screen.contains("db-1: Serving"), shows_serving, "{screen}");
+    }
+}
+
+#[test]
 fn no_line_is_wider_than_the_limit() {
     for line in shown(Detail {
         wide: true,
