@@ -7,7 +7,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
     ("up", &["start", "run", "serve", "apply"]),
     ("down", &["stop", "shutdown"]),
     ("status", &["ps", "get", "health", "describe", "nodes"]),
-    ("accounts", &["user", "users"]),
+    ("accounts", &["user", "users", "ban", "unban", "block"]),
     ("rooms", &["group", "groups", "channel", "channels"]),
 ];
 

@@ -248,7 +248,9 @@ Examples
   tim accounts list --domain shop                  list the first 100 accounts of a tenant
   tim accounts import accounts.ndjson              import into the local cluster
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
-  tim accounts import accounts.ndjson --dry-run    validate the input only", after_help = IMPORT_LINES)]
+  tim accounts import accounts.ndjson --dry-run    validate the input only
+
+To ban, log out or delete an account, use the console or the admin API: docs/how-to/administer.md", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
     /// Create and list bot accounts
     #[command(before_help = "\
