@@ -73,11 +73,18 @@ fn refuse(terminal: &Terminal, error: &clap::Error) -> Outcome {
     }
     let text = error.to_string();
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let first = lines
+    let mut first = lines
         .next()
         .unwrap_or_default()
         .trim_start_matches("error: ")
         .to_owned();
+    // clap puts a list, such as that of the missing arguments, below its sentence.
+    if let Some(ContextValue::Strings(items)) = error.get(ContextKind::InvalidArg)
+        && first.ends_with(':')
+    {
+        let listed: Vec<&str> = lines.by_ref().take(items.len()).collect();
+        first = format!("{first} {}", listed.join(", "));
+    }
     let failure = lines
         .filter(|line| !line.starts_with("For more information"))
         .fold(Failure::usage(first), |failure, line| failure.detail(line));

@@ -519,16 +519,17 @@ pub struct RotateArguments {
 
 /// `tim scale`.
 #[derive(Debug, Clone, Args)]
+#[command(group(clap::ArgGroup::new("size").required(true).args(["replicas", "databases"])))]
 pub struct ScaleArguments {
     /// Cluster name
     #[arg(value_name = "CLUSTER")]
     pub cluster: String,
     /// Number of nodes
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000), required_unless_present = "databases")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..=1000))]
     pub replicas: Option<i32>,
     /// Number of databases. Sets spec.managedDatabases.count; a local cluster without that field gains SQLite
     /// files or empties its last databases
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=tim_crds::cluster::DATABASES_MAX as i64), conflicts_with = "replicas")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=tim_crds::cluster::DATABASES_MAX as i64))]
     pub databases: Option<u8>,
     /// Wait until all nodes are serving, or the data has moved
     #[arg(long)]

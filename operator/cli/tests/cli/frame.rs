@@ -379,6 +379,17 @@ fn misspelt_subcommand_or_option_gets_suggestion() {
 }
 
 #[test]
+fn missing_arguments_are_named_in_the_first_line() {
+    let refused = Place::empty().run(&["scale"]);
+    assert_eq!(refused.status.code(), Some(2));
+    let shown = text(&refused);
+    let first = shown.lines().next().unwrap();
+    for argument in ["<CLUSTER>", "--replicas", "--databases"] {
+        assert!(first.contains(argument), "{shown}");
+    }
+}
+
+#[test]
 fn dry_run_names_its_target_and_changes_nothing() {
     let place = stopped_cluster();
     let object = place.folder.path().join(".tim/objects/TimCluster/chat.yaml");
