@@ -24,7 +24,7 @@ use tokio::time::Instant;
 const MAP_WAIT_MAX: Duration = Duration::from_secs(30);
 const MAP_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Explains that the operator chooses the slots. Managed databases exclude Manual mode, so it is no remedy there.
+/// Explains that the operator chooses the slots. Manual mode is no remedy with managed databases.
 pub(super) fn refuse_manual_change(cluster: &str, has_managed_databases: bool) -> Failure {
     let (setting, remedy) = if has_managed_databases {
         let remedy = format!("change their number with tim scale {cluster} --databases N");
