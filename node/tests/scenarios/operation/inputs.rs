@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::support::repartition::await_control_group;
 use crate::support::{TestCluster, authority, eventually, replace_file};
 use aws_lc_rs::hmac;
 use axum::body::Bytes;
@@ -162,6 +163,8 @@ async fn node_starts_on_the_copies_and_leaves_each_once_its_file_works() {
          access_key_id_file = {bucket:?}\nsecret_access_key_file = {bucket:?}\n",
         cluster.nodes[0].admin_port
     );
+    // Only the stored map tells the restarted node that an empty database is the wrong one.
+    await_control_group(&cluster).await;
     cluster.terminate(0).await;
     cluster.federation = format!("[federation]\nnetwork = 'test'\nkey_file = {identity:?}\n");
     let other_key = authority::base64_key(8);
