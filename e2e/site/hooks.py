@@ -14,7 +14,7 @@ from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files, InclusionLevel
 from mkdocs.structure.pages import Page
 from mkdocs.structure.toc import AnchorLink, TableOfContents
-from pages import MOVED, PARSER, Document, Site, plain_text, resolve, site_uri
+from pages import PARSER, Document, Site, plain_text, resolve, site_uri
 from pygments import highlight
 from pygments.formatters import HtmlFormatter
 from pygments.lexers import TextLexer, get_lexer_by_name
@@ -113,7 +113,7 @@ def table_of_contents(document: Document) -> TableOfContents:
 
 def search_settings(document: Document, page: Page) -> dict[str, bool | float]:
     is_prose = document.path.endswith(".md") and document.path != "CHANGELOG.md"
-    if not is_prose or MOVED in document.text:
+    if not is_prose:
         return {"exclude": True}
     sections = [section.title for section in page.ancestors]
     if not sections or "Internals" in sections:

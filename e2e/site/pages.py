@@ -17,9 +17,6 @@ PARSER = MarkdownIt("commonmark").enable(["table", "strikethrough"])
 # Each index is a tab of the site.
 INDEXES = {"Manual": "docs/README.md", "Protocols": "docs/protocols.md", "Internals": "docs/internals.md"}
 
-# A page with this sentence only forwards old links, so no index lists it.
-MOVED = "This page has moved."
-
 IMAGES = (".png", ".svg")
 
 Navigation = list[dict[str, "str | Navigation"]]
@@ -152,8 +149,8 @@ class Site:
             items: Navigation = [{"Contents": site_uri(index)}]
             items.extend({name: pages} for name, pages in sections.items())
             navigation.append({tab: items})
-        for path, document in self.documents.items():
-            if path.startswith("docs/") and path.endswith(".md") and path not in listed and MOVED not in document.text:
+        for path in self.documents:
+            if path.startswith("docs/") and path.endswith(".md") and path not in listed:
                 self.problems.append(f"{path} is in no index: add a row for it to one of {', '.join(INDEXES.values())}")
         return navigation
 

@@ -54,6 +54,3 @@ class SiteTest(unittest.TestCase):
             with self.subTest(text):
                 (problem,) = site_of({path: text}).problems
                 self.assertIn(expected, problem)
-
-    def test_page_that_has_moved_needs_no_index(self) -> None:
-        self.assertEqual(site_of({"docs/old.md": "# Old\nThis page has moved."}).problems, [])

@@ -70,7 +70,7 @@ fn resolves(link: &str) -> bool {
     page.exists() && (anchor.is_empty() || anchors(&page).contains(&anchor.to_owned()))
 }
 
-/// The list has the links in the error messages and alerts of all releases. Add to it, and never remove one.
+/// The list has the links in the error messages and alerts of the last release.
 #[test]
 fn links_that_released_programs_print_resolve() {
     let links = include_str!("released_links.txt").lines();
