@@ -81,8 +81,8 @@ pub struct TimBackupStatus {
     /// Amount of data written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<BackupProgress>,
-    /// Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs
-    /// version 0.3.0.
+    /// Data that the backup lacks. It is whole if all counts are 0. Set once complete, except for an old
+    /// backup that did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<BackupLoss>,
     /// Standard Kubernetes status conditions: `Complete`, `LacksData`, `Failed` and `Waiting`. Only the one
@@ -218,8 +218,8 @@ impl TimBackupStatus {
         self.loss.filter(|loss| loss.total() > 0)
     }
 
-    /// Returns how many items a completed backup may lack. Version 0.3.0 counted lost and deleted attachments
-    /// together.
+    /// Returns how many items a completed backup may lack. One without `loss` counts lost and deleted
+    /// attachments together.
     pub fn possible_loss(&self) -> i64 {
         let missing = self
             .progress

@@ -243,14 +243,13 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub drain: Drain,
 
-    /// Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by
-    /// default.
+    /// Spreads sessions over the nodes after scaling or a restart. Off by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance: Option<Rebalance>,
 
     /// The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the
     /// nodes delete the lost accounts for good, and the condition and the alert end. Any other value has no
-    /// effect. Needs nodes of 0.5.0 or later.
+    /// effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub acknowledged_rewind: Option<i64>,

@@ -122,7 +122,7 @@ pub struct Operation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merge: Option<Merge>,
     /// Divides a range into two on the same database, so that the lower one can move alone. It copies
-    /// nothing, and needs feature level 6.
+    /// nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divide: Option<Divide>,
 }

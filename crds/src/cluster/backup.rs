@@ -62,8 +62,7 @@ pub struct Restore {
     pub backup_name: String,
     /// Bucket that holds the backup. Read access is enough.
     pub s3: S3,
-    /// Restores a damaged backup without its damaged parts. Needs nodes newer than 0.6.0. If omitted, any
-    /// damage fails the restore.
+    /// Restores a damaged backup without its damaged parts. If omitted, any damage fails the restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_damaged: Option<SkipDamaged>,
 }

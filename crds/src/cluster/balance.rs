@@ -131,7 +131,7 @@ pub struct BalancePlan {
     /// Progress over all moves, weighted by their size. Unset until the plan has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub percent: Option<u32>,
-    /// Time of the sample from which the sizes were estimated. Nodes of 0.6.0 do not report it.
+    /// Time of the sample from which the sizes were estimated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sampled_at: Option<Time>,
     /// Risks that the operator cannot check.

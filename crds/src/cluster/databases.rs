@@ -66,15 +66,14 @@ pub struct Database {
 pub struct Partitioning {
     /// With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
     /// LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches
-    /// `layout`. With Balanced, it derives the layout from the databases' weights and measured data; that
-    /// needs nodes of 0.6.0 or later.
+    /// `layout`. With Balanced, it derives the layout from the databases' weights and measured data.
     #[serde(default, skip_serializing_if = "PartitioningMode::is_manual")]
     pub mode: PartitioningMode,
     /// When the plans of Balanced mode run. By default, they run at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub balance: Option<Balance>,
     /// How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database
-    /// never do. Above 1, an open rollback window does not count. It takes effect at feature level 6.
+    /// never do. Above 1, an open rollback window does not count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 32))]
     pub concurrent_moves: Option<u32>,

@@ -19,7 +19,7 @@ pub struct DataCenter {
     /// another one. Reloaded when it changes.
     pub resync: u64,
     /// Lets a majority of three or more data centres create accounts, instead of the registrar. Set it in all
-    /// of them. It needs feature level 5, and is final once it has taken effect. Reloaded when it changes.
+    /// of them. It is final once it has taken effect. Reloaded when it changes.
     pub majority_registration: bool,
     /// File with the key that authenticates the data centres to each other (32 bytes, base64). With one key
     /// per line, the first is used and all are accepted. Reloaded when it changes.

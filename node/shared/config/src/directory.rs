@@ -12,8 +12,7 @@ const ROOMS_MAX: u64 = 20;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Directory {
-    /// Lets every person list and search the display names and open rooms of their tenant. Needs feature
-    /// level 5.
+    /// Lets every person list and search the display names and open rooms of their tenant.
     pub enabled: bool,
     /// Lets every person see which people of their tenant are online, except unlisted ones. Needs `enabled`.
     pub presence: bool,

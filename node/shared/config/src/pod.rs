@@ -1,6 +1,6 @@
 //! Settings that are known only once a Kubernetes pod is scheduled: its IP families and its zone.
 //!
-//! The operator passes them in variables without `__`, which nodes of earlier releases ignore.
+//! The operator passes them in variables without `__`, which are not configuration keys.
 
 use crate::NodeConfig;
 use std::collections::BTreeMap;

@@ -3,7 +3,7 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[reports]`: users' reports of messages, accounts and rooms. They need feature level 4.
+/// Section `[reports]`: users' reports of messages, accounts and rooms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Rooms {
     /// If true, an account that a non-friend adds to a room is only invited, and becomes a member when it
     /// accepts. This also applies to the admin APIs. If false, as in upstream tim, any account can reach any
-    /// other through a room. Below feature level 3, true lets only friends add an account.
+    /// other through a room.
     pub invitations_need_consent: bool,
     /// Maximum unanswered invitations per invited account. Further ones fail with 4111.
     pub open_invitations_max: u32,

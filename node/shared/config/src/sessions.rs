@@ -24,7 +24,7 @@ pub struct Sessions {
     /// Number of offline messages per batch.
     pub offline_batch_messages: u32,
     /// Interval between checks of each session for undelivered messages, in seconds. A check resumes delivery
-    /// to a client that had stopped confirming. Below feature level 4, it also searches the database.
+    /// to a client that had stopped confirming.
     pub undelivered_check_seconds: u64,
     /// Login token lifetime, in seconds.
     pub token_lifetime_seconds: u64,
@@ -49,7 +49,7 @@ pub struct Sessions {
     pub login_probe_timeout_millis: u32,
     /// Scope of delivery cursors. With `per_device_class`, each device class (`termtyp`) and each named
     /// device receives every message. With `per_device`, clients that do not name their device are told apart
-    /// by `termtyp` and `resource` (from feature level 2). With `per_account`, a message confirmed by one
+    /// by `termtyp` and `resource`. With `per_account`, a message confirmed by one
     /// device is not redelivered to any other, as in upstream tim.
     pub cursors: Cursors,
     /// Groups of device classes that share a cursor, such as `[[1, 2], [3, 4]]`. Unlisted classes each have

@@ -30,7 +30,7 @@ pub struct Storage {
     pub ready_when_read_only: bool,
     /// Days after which messages are packed into compressed blocks, which take a fraction of the space. A
     /// message that is sent again after that time is no longer recognised as a duplicate. With 0, nothing
-    /// more is packed. Needs feature level 7 and a single data centre.
+    /// more is packed. Needs a single data centre.
     pub pack_after_days: u32,
     /// Automatic message deletion.
     pub retention: Retention,

@@ -41,9 +41,8 @@ pub enum WebhookEvent {
 pub struct Webhooks {
     /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
-    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`, and from
-    /// feature level 2 `message.edited`, `message.reacted`, `message.deleted`, and from level 4
-    /// `report.created`.
+    /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`,
+    /// `message.edited`, `message.reacted`, `message.deleted` and `report.created`.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: Outbound,

@@ -43,7 +43,7 @@ pub struct HeartbeatReply {
     /// from it.
     #[prost(bool, tag = "3")]
     pub serves_join: bool,
-    /// The highest feature level that the server agrees to. Version 0.2.0 omits it, and supports level 2.
+    /// The highest feature level that the server agrees to.
     #[prost(uint32, tag = "4")]
     pub feature_level: u32,
 }
@@ -194,7 +194,7 @@ pub mod link_client {
                 .insert(GrpcMethod::new("tim.border.v1.Link", "Heartbeat"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reports the receiver's part in a change of the voters on new accounts. From feature level 5.
+        /// Reports the receiver's part in a change of the voters on new accounts.
         pub async fn standing(
             &mut self,
             request: impl tonic::IntoRequest<super::StandingRequest>,
@@ -237,7 +237,7 @@ pub mod link_server {
             &self,
             request: tonic::Request<super::HeartbeatRequest>,
         ) -> std::result::Result<tonic::Response<super::HeartbeatReply>, tonic::Status>;
-        /// Reports the receiver's part in a change of the voters on new accounts. From feature level 5.
+        /// Reports the receiver's part in a change of the voters on new accounts.
         async fn standing(
             &self,
             request: tonic::Request<super::StandingRequest>,
@@ -1125,7 +1125,7 @@ pub struct HashRangeReply {
     /// One hash per bucket. A slot's bucket is the slot modulo 64.
     #[prost(fixed64, repeated, tag = "3")]
     pub hashes: ::prost::alloc::vec::Vec<u64>,
-    /// For registers: like `hashes`, but they also cover whether conversations are encrypted. Version 0.3.0 omits them.
+    /// For registers: like `hashes`, but they also cover whether conversations are encrypted.
     #[prost(fixed64, repeated, tag = "4")]
     pub hashes_with_encryption: ::prost::alloc::vec::Vec<u64>,
 }
@@ -1157,7 +1157,6 @@ pub enum SweepKind {
     Lists = 2,
     Conversations = 3,
     MemberStates = 4,
-    /// These two only with a peer that supports feature level 3.
     Registers = 5,
     Cursors = 6,
 }
@@ -1860,7 +1859,7 @@ pub mod accounts_client {
                 .insert(GrpcMethod::new("tim.border.v1.Accounts", "FetchAccount"));
             self.inner.unary(req, path, codec).await
         }
-        /// Asks for a vote on the owner of an account ID. It may be repeated. From feature level 5.
+        /// Asks for a vote on the owner of an account ID. It may be repeated.
         pub async fn vote(
             &mut self,
             request: impl tonic::IntoRequest<super::VoteRequest>,
@@ -1921,7 +1920,7 @@ pub mod accounts_server {
             tonic::Response<super::FetchAccountResponse>,
             tonic::Status,
         >;
-        /// Asks for a vote on the owner of an account ID. It may be repeated. From feature level 5.
+        /// Asks for a vote on the owner of an account ID. It may be repeated.
         async fn vote(
             &self,
             request: tonic::Request<super::VoteRequest>,
@@ -2396,7 +2395,7 @@ pub mod attachments_client {
                 .insert(GrpcMethod::new("tim.border.v1.Attachments", "ReadAttachment"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns a page of the complete files whose messages the callee stores. Needs feature level 3.
+        /// Returns a page of the complete files whose messages the callee stores.
         pub async fn list_attachments(
             &mut self,
             request: impl tonic::IntoRequest<super::ListAttachmentsRequest>,
@@ -2445,7 +2444,7 @@ pub mod attachments_server {
             tonic::Response<super::ReadAttachmentResponse>,
             tonic::Status,
         >;
-        /// Returns a page of the complete files whose messages the callee stores. Needs feature level 3.
+        /// Returns a page of the complete files whose messages the callee stores.
         async fn list_attachments(
             &self,
             request: tonic::Request<super::ListAttachmentsRequest>,
@@ -2665,7 +2664,7 @@ pub struct ForwardedFrame {
     /// The content. Its session fields are unused.
     #[prost(message, optional, tag = "1")]
     pub content: ::core::option::Option<super::super::peer::v1::RelayEntry>,
-    /// Empty for a frame to the nodes themselves, which version 0.3 drops.
+    /// Empty for a frame to the nodes themselves.
     #[prost(message, repeated, tag = "2")]
     pub recipients: ::prost::alloc::vec::Vec<NodeSessions>,
 }

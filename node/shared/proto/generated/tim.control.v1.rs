@@ -87,7 +87,6 @@ pub struct StatusReply {
     /// The first slots of the ranges in `map` of which no database holds all slots (TIM-S171).
     #[prost(uint32, repeated, tag = "61")]
     pub missing_ranges_from: ::prost::alloc::vec::Vec<u32>,
-    /// Absent on nodes before 0.4.0.
     #[prost(message, optional, tag = "70")]
     pub security: ::core::option::Option<SecurityStatus>,
     /// The limits that have refused clients, or are lower than configured. They do not affect health.
@@ -106,7 +105,7 @@ pub struct StatusReply {
     /// Those that run beside `repartition`.
     #[prost(message, repeated, tag = "93")]
     pub concurrent_repartitions: ::prost::alloc::vec::Vec<Repartition>,
-    /// The latest slow and failed requests, newest first. Empty before 0.8.0.
+    /// The latest slow and failed requests, newest first.
     #[prost(message, repeated, tag = "100")]
     pub slow_requests: ::prost::alloc::vec::Vec<SlowRequest>,
 }
@@ -259,7 +258,7 @@ pub struct RewindStatus {
     /// The databases that went back then, within the hour before or without a confirmation, as far as this node has read them.
     #[prost(message, repeated, tag = "4")]
     pub databases: ::prost::alloc::vec::Vec<RewoundDatabase>,
-    /// unconfirmed, confirmed, undone. Empty before 0.5.0.
+    /// unconfirmed, confirmed, undone.
     #[prost(string, tag = "5")]
     pub state: ::prost::alloc::string::String,
     /// Whether an administrator or the grace period has confirmed it. `tim restore` needs neither.
@@ -625,8 +624,8 @@ pub struct RecoverControlGroupReply {
     #[prost(message, optional, tag = "1")]
     pub cause: ::core::option::Option<Cause>,
 }
-/// A hold that the nodes begin by themselves, as at the end of a maintenance window. It lasts until an update removes
-/// it, and needs feature level 7.
+/// A hold that the nodes begin by themselves, as at the end of a maintenance window. It lasts until an update
+/// removes it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TimedHold {
     #[prost(enumeration = "RepartitionHold", tag = "1")]
@@ -662,8 +661,8 @@ pub struct StartRepartitionRequest {
     /// How long the cutover can be rolled back; 0 means no rollback and immediate cleanup.
     #[prost(uint32, tag = "9")]
     pub rollback_window_seconds: u32,
-    /// How many repartitions may run, with this one; 0 means 1. They must not share a database. Above 1, it needs
-    /// feature level 6, and an open rollback window does not count.
+    /// How many repartitions may run, with this one; 0 means 1. They must not share a database. Above 1, an open
+    /// rollback window does not count.
     #[prost(uint32, tag = "10")]
     pub concurrent_max: u32,
     #[prost(message, optional, tag = "11")]
@@ -860,7 +859,7 @@ pub struct SlotUsage {
     /// The ID of the room that dominates the largest bucket. Empty if there is none.
     #[prost(string, tag = "6")]
     pub largest_room: ::prost::alloc::string::String,
-    /// The latest request's `sample_key` when the sample began. Nodes of 0.6.0 omit it and the time.
+    /// The latest request's `sample_key` when the sample began.
     #[prost(string, optional, tag = "7")]
     pub sample_key: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(sint64, tag = "8")]
@@ -915,7 +914,6 @@ pub struct BackupRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     /// With `backup.incremental`, DeleteBackup then only stops the backup, and the next one continues from its checkpoint.
-    /// Nodes up to 0.5.0 ignore it.
     #[prost(bool, tag = "2")]
     pub keep_progress: bool,
     /// BackupStatus then also starts to verify a complete backup, unless this node has already done so under this ID.
@@ -955,10 +953,10 @@ pub struct Backup {
     /// Attachments that were deleted between the point in time and their copy, or are lost. Set once complete.
     #[prost(uint64, tag = "12")]
     pub n_attachments_missing: u64,
-    /// Set once complete, unless version 0.3.0 wrote the backup or replies. The backup is whole if all counts are 0.
+    /// Set once complete, unless the manifest lacks it. The backup is whole if all counts are 0.
     #[prost(message, optional, tag = "13")]
     pub loss: ::core::option::Option<BackupLoss>,
-    /// Set once complete, if the request has a verification ID. Nodes up to 0.6.0 never set it.
+    /// Set once complete, if the request has a verification ID.
     #[prost(message, optional, tag = "14")]
     pub verification: ::core::option::Option<BackupVerification>,
 }
@@ -1113,7 +1111,7 @@ pub enum RepartitionOperation {
     Move = 2,
     /// Joins the range at `from` to the range below it, moving its data to that range's database if needed.
     Merge = 3,
-    /// Divides the range at `from` at the slot `at`. Both parts stay in their database. From feature level 6.
+    /// Divides the range at `from` at the slot `at`. Both parts stay in their database.
     Divide = 4,
 }
 impl RepartitionOperation {
@@ -1142,7 +1140,7 @@ impl RepartitionOperation {
         }
     }
 }
-/// What a repartition leaves for later. Unlike a pause, a hold keeps copying recent changes. From feature level 6.
+/// What a repartition leaves for later. Unlike a pause, a hold keeps copying recent changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum RepartitionHold {
@@ -1726,7 +1724,7 @@ pub mod node_control_client {
             self.inner.unary(req, path, codec).await
         }
         /// Exchanges the state of a balanced layout for the latest measurements. The leader of the control group samples the
-        /// databases only while it receives these calls. Since 0.6.0.
+        /// databases only while it receives these calls.
         pub async fn balance(
             &mut self,
             request: impl tonic::IntoRequest<super::BalanceRequest>,
@@ -2000,7 +1998,7 @@ pub mod node_control_server {
             tonic::Status,
         >;
         /// Exchanges the state of a balanced layout for the latest measurements. The leader of the control group samples the
-        /// databases only while it receives these calls. Since 0.6.0.
+        /// databases only while it receives these calls.
         async fn balance(
             &self,
             request: tonic::Request<super::BalanceRequest>,

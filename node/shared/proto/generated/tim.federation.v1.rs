@@ -126,7 +126,6 @@ pub struct PartnershipReply {
     /// It changes when a database of the callee has gone back in time.
     #[prost(uint64, tag = "20")]
     pub rewind_epoch: u64,
-    /// Absent below feature level 7.
     #[prost(message, optional, tag = "21")]
     pub capabilities: ::core::option::Option<StandbyCapabilities>,
 }
@@ -299,7 +298,7 @@ pub mod records_client {
                 .insert(GrpcMethod::new("tim.federation.v1.Records", "Announce"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes the callee open a TLS connection to the caller's border. Since 0.7.0.
+        /// Makes the callee open a TLS connection to the caller's border.
         pub async fn dial_back(
             &mut self,
             request: impl tonic::IntoRequest<super::DialBackRequest>,
@@ -321,7 +320,7 @@ pub mod records_client {
                 .insert(GrpcMethod::new("tim.federation.v1.Records", "DialBack"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns what the callee offers the caller as its partner. Since 0.7.0.
+        /// Returns what the callee offers the caller as its partner.
         pub async fn partnership(
             &mut self,
             request: impl tonic::IntoRequest<super::PartnershipRequest>,
@@ -376,12 +375,12 @@ pub mod records_server {
             &self,
             request: tonic::Request<super::AnnounceRequest>,
         ) -> std::result::Result<tonic::Response<super::AnnounceReply>, tonic::Status>;
-        /// Makes the callee open a TLS connection to the caller's border. Since 0.7.0.
+        /// Makes the callee open a TLS connection to the caller's border.
         async fn dial_back(
             &self,
             request: tonic::Request<super::DialBackRequest>,
         ) -> std::result::Result<tonic::Response<super::DialBackReply>, tonic::Status>;
-        /// Returns what the callee offers the caller as its partner. Since 0.7.0.
+        /// Returns what the callee offers the caller as its partner.
         async fn partnership(
             &self,
             request: tonic::Request<super::PartnershipRequest>,
@@ -1718,19 +1717,19 @@ pub struct StandbyRequest {
     /// The address's owner is deleted, so the callee erases its copy.
     #[prost(bool, tag = "2")]
     pub is_deleted: bool,
-    /// The address's recovery key may log a new device in. Version 0.7 sends false, because it reports no bans.
+    /// The address's recovery key may log a new device in.
     #[prost(bool, tag = "9")]
     pub allows_key_login: bool,
-    /// Rises with each new key. The standby keeps a key of a higher version. Version 0.7 sends 0, which replaces any key.
+    /// Rises with each new key. The standby keeps a key of a higher version. 0 replaces any key.
     #[prost(int64, tag = "3")]
     pub key_version: i64,
     /// How long the standby may serve the address without a further request. 0 means no limit.
     #[prost(uint32, tag = "4")]
     pub outage_seconds: u32,
-    /// The address must not erase other people's messages, at the standby as at its home. Version 0.7 ignores it.
+    /// The address must not erase other people's messages, at the standby as at its home.
     #[prost(bool, tag = "5")]
     pub forbids_erasure: bool,
-    /// The home's `sessions.per_account_max`, which replaces the standby's. Version 0.7 sends 0, and ignores it.
+    /// The home's `sessions.per_account_max`, which replaces the standby's.
     #[prost(uint32, tag = "20")]
     pub sessions_max: u32,
 }
@@ -2122,7 +2121,6 @@ pub mod hosting_client {
             self.inner.unary(req, path, codec).await
         }
         /// Reports which of the address's attachments the callee has, and makes it fetch the others with `Attachments.ReadPiece`.
-        /// Version 0.2, and a cluster below feature level 3, respond with UNIMPLEMENTED.
         pub async fn offer_files(
             &mut self,
             request: impl tonic::IntoRequest<super::OfferFilesRequest>,
@@ -2147,7 +2145,7 @@ pub mod hosting_client {
                 .insert(GrpcMethod::new("tim.federation.v1.Hosting", "OfferFiles"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns whether the address has a session at the callee. Since 0.8.0.
+        /// Returns whether the address has a session at the callee.
         pub async fn is_online(
             &mut self,
             request: impl tonic::IntoRequest<super::IsOnlineRequest>,
@@ -2204,7 +2202,6 @@ pub mod hosting_server {
             tonic::Status,
         >;
         /// Reports which of the address's attachments the callee has, and makes it fetch the others with `Attachments.ReadPiece`.
-        /// Version 0.2, and a cluster below feature level 3, respond with UNIMPLEMENTED.
         async fn offer_files(
             &self,
             request: tonic::Request<super::OfferFilesRequest>,
@@ -2212,7 +2209,7 @@ pub mod hosting_server {
             tonic::Response<super::OfferFilesResponse>,
             tonic::Status,
         >;
-        /// Returns whether the address has a session at the callee. Since 0.8.0.
+        /// Returns whether the address has a session at the callee.
         async fn is_online(
             &self,
             request: tonic::Request<super::IsOnlineRequest>,
@@ -3214,7 +3211,7 @@ pub struct ReadPieceResponse {
     pub size: u64,
     #[prost(bytes = "bytes", tag = "3")]
     pub data: ::prost::bytes::Bytes,
-    /// The SHA-256 of the whole file. Empty from version 0.2.
+    /// The SHA-256 of the whole file.
     #[prost(bytes = "bytes", tag = "4")]
     pub sha256: ::prost::bytes::Bytes,
 }

@@ -192,7 +192,7 @@ pub mod link_client {
                 .insert(GrpcMethod::new("tim.peer.v1.Link", "Handshake"));
             self.inner.unary(req, path, codec).await
         }
-        /// Reports which feature levels the node agrees to. A node without this call supports level 1.
+        /// Reports which feature levels the node agrees to.
         pub async fn features(
             &mut self,
             request: impl tonic::IntoRequest<super::FeaturesRequest>,
@@ -234,7 +234,7 @@ pub mod link_server {
             &self,
             request: tonic::Request<super::HandshakeRequest>,
         ) -> std::result::Result<tonic::Response<super::HandshakeReply>, tonic::Status>;
-        /// Reports which feature levels the node agrees to. A node without this call supports level 1.
+        /// Reports which feature levels the node agrees to.
         async fn features(
             &self,
             request: tonic::Request<super::FeaturesRequest>,
@@ -520,8 +520,7 @@ pub struct Submit {
     /// The key epoch that the client encrypted for.
     #[prost(uint64, optional, tag = "15")]
     pub key_epoch: ::core::option::Option<u64>,
-    /// The data that the home needs to sign or admit an event between addresses; otherwise empty. It needs feature level
-    /// 2.
+    /// The data that the home needs to sign or admit an event between addresses; otherwise empty.
     #[prost(bytes = "bytes", tag = "16")]
     pub federated: ::prost::bytes::Bytes,
 }
@@ -689,7 +688,7 @@ pub enum Operation {
     RoomAdmit = 20,
     RoomDismiss = 21,
     RoomRestate = 22,
-    /// These six refer to the message whose `mid` is `target`. They and the next three need feature level 2.
+    /// These six refer to the message whose `mid` is `target`.
     Edit = 23,
     React = 24,
     Delete = 25,
@@ -699,7 +698,7 @@ pub enum Operation {
     RoomApplication = 29,
     RoomMute = 30,
     RoomConfigure = 31,
-    /// These seven concern end-to-end encryption and need feature level 2.
+    /// These seven concern end-to-end encryption.
     Encrypt = 32,
     Rekey = 33,
     Grants = 34,
@@ -709,7 +708,7 @@ pub enum Operation {
     RoomMemberList = 38,
     /// A system message to the recipient.
     System = 40,
-    /// These seven need feature level 3. ROOM_UNREACT refers to the message whose `mid` is `target`.
+    /// ROOM_UNREACT refers to the message whose `mid` is `target`.
     Pin = 41,
     RoomPin = 42,
     RoomInvite = 43,
@@ -964,7 +963,6 @@ pub enum Refusal {
     Deferred = 33,
     TooManyRequests = 34,
     EventTooLarge = 35,
-    /// From feature level 3.
     Unchanged = 40,
     DiskFull = 44,
     InvitationInvalid = 45,
@@ -1698,7 +1696,7 @@ pub mod presence_client {
                 .insert(GrpcMethod::new("tim.peer.v1.Presence", "Register"));
             self.inner.unary(req, path, codec).await
         }
-        /// Renews the calling node's sessions by their digest. Needs feature level 6.
+        /// Renews the calling node's sessions by their digest.
         pub async fn compare(
             &mut self,
             request: impl tonic::IntoRequest<super::CompareSessionsRequest>,
@@ -1874,7 +1872,7 @@ pub mod presence_server {
             &self,
             request: tonic::Request<super::RegisterRequest>,
         ) -> std::result::Result<tonic::Response<super::RegisterReply>, tonic::Status>;
-        /// Renews the calling node's sessions by their digest. Needs feature level 6.
+        /// Renews the calling node's sessions by their digest.
         async fn compare(
             &self,
             request: tonic::Request<super::CompareSessionsRequest>,
@@ -2850,7 +2848,7 @@ pub struct DeliverEntry {
     #[prost(message, optional, tag = "15")]
     pub trace: ::core::option::Option<TraceContext>,
 }
-/// Entries for one session or, from feature level 4, for the sessions that the receiver finds.
+/// Entries for one session or for the sessions that the receiver finds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Push {
     #[prost(uint64, tag = "1")]
@@ -2915,13 +2913,13 @@ pub struct RelayEntry {
     /// allows.
     #[prost(uint64, repeated, tag = "7")]
     pub more_sessions: ::prost::alloc::vec::Vec<u64>,
-    /// An event of command 98 instead of a message: a TimEvent in its thrift form. Sent only from feature level 2.
+    /// An event of command 98 instead of a message: a TimEvent in its thrift form.
     #[prost(bytes = "bytes", optional, tag = "8")]
     pub event: ::core::option::Option<::prost::bytes::Bytes>,
     /// If the event is `typing`: when its request arrived, in Unix nanoseconds.
     #[prost(sint64, optional, tag = "9")]
     pub typed_at_ns: ::core::option::Option<i64>,
-    /// Either of these replaces the sessions. Sent only from feature level 4.
+    /// Either of these replaces the sessions.
     #[prost(string, repeated, tag = "10")]
     pub accounts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "11")]
@@ -4046,7 +4044,6 @@ pub mod exchange_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Older nodes respond with UNIMPLEMENTED, and get the calls of Delivery and Presence instead.
     #[derive(Debug, Clone)]
     pub struct ExchangeClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4179,7 +4176,6 @@ pub mod exchange_server {
             request: tonic::Request<tonic::Streaming<super::ExchangeRequest>>,
         ) -> std::result::Result<tonic::Response<Self::CarryStream>, tonic::Status>;
     }
-    /// Older nodes respond with UNIMPLEMENTED, and get the calls of Delivery and Presence instead.
     #[derive(Debug)]
     pub struct ExchangeServer<T> {
         inner: Arc<T>,
@@ -4949,15 +4945,15 @@ pub struct NodeSummaryReply {
     pub data_centers: ::prost::alloc::vec::Vec<
         super::super::control::v1::DataCenterPeer,
     >,
-    /// The numbers of the protecting settings that the node runs with. Empty before 0.5.0.
+    /// The numbers of the protecting settings that the node runs with.
     #[prost(uint32, repeated, tag = "7")]
     pub protections: ::prost::alloc::vec::Vec<u32>,
-    /// The next two are as in the node's status, and absent before 0.5.0.
+    /// The next two are as in the node's status.
     #[prost(message, repeated, tag = "8")]
     pub capacity: ::prost::alloc::vec::Vec<super::super::control::v1::Advice>,
     #[prost(message, optional, tag = "9")]
     pub rewind: ::core::option::Option<super::super::control::v1::RewindStatus>,
-    /// As in the node's status. Empty before 0.8.0.
+    /// As in the node's status.
     #[prost(message, repeated, tag = "10")]
     pub slow_requests: ::prost::alloc::vec::Vec<super::super::control::v1::SlowRequest>,
 }
@@ -5111,7 +5107,6 @@ pub mod overview_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Older nodes respond with UNIMPLEMENTED.
     #[derive(Debug, Clone)]
     pub struct OverviewClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5457,7 +5452,6 @@ pub mod overview_server {
             tonic::Status,
         >;
     }
-    /// Older nodes respond with UNIMPLEMENTED.
     #[derive(Debug)]
     pub struct OverviewServer<T> {
         inner: Arc<T>,
@@ -6037,7 +6031,7 @@ pub struct ReadMapReply {
     /// The responding node's group; 0 if it has none yet.
     #[prost(uint64, tag = "4")]
     pub group_id: u64,
-    /// The responding node's Raft ID, log position and voters; empty from older nodes.
+    /// The responding node's Raft ID, log position and voters.
     #[prost(bytes = "bytes", tag = "5")]
     pub member: ::prost::bytes::Bytes,
 }
@@ -7691,7 +7685,7 @@ pub struct AnnounceMailboxesRequest {
     /// 32 bytes each.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// The other fields need feature level 4, and name mailboxes that the called node owns.
+    /// The other fields name mailboxes that the called node owns.
     /// These may have changed. The owner announces them to the registered nodes, except the caller.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub changed: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,

@@ -141,7 +141,7 @@ metrics! {
 
     PRESENCE_RENEWALS: Counter = "tim.presence.renewals" {
         unit: "{session}",
-        description: "sessions listed in heartbeats to other nodes; from feature level 6, only where digests differ or with Redis",
+        description: "sessions listed in heartbeats to other nodes, which happens only where digests differ or with Redis",
     }
 
     PRESENCE_REPAIR_DURATION: Histogram = "tim.presence.repair.duration" {

@@ -126,7 +126,7 @@ metrics! {
 
     JOURNAL_LAG: Gauge = "tim.journal.lag" {
         unit: "s",
-        description: "time since this node last read a database's change journal; it also grows below feature level 4, where the caches are off",
+        description: "time since this node last read a database's change journal",
         attributes: [DATABASE_NAME],
     }
 
