@@ -3,29 +3,23 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::databases::Databases;
 use crate::support::person::{DIRECT_HISTORY, direct, texts};
 use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use crate::support::{TestCluster, eventually, sqlite};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tim_core::feature::FeatureLevel;
-use tim_core::id::RoomId;
+use tim_core::id::{AccountId, RoomId};
 use tim_core::placement::{SLOT_COUNT, room_conversation, slot};
+use tim_store::token::{self, BOT_WEBHOOKS_ID, BotWebhook};
 use tim_wire::extension::message::CALL;
 use tim_wire::structs::operation::APPLICATION_FIRST;
 use tim_wire::{Command, IdScheme, TimMessage};
 
-async fn await_level(it: &Administered, level: u8) {
-    it.cluster
-        .until_text(0, "/status", &format!("\"active\":{level}"))
-        .await;
-}
-
 #[tim_macros::scenario]
 async fn person_inherits_a_room_before_an_earlier_bot() {
     let it = Administered::start(1, "").await;
-    await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let founder = it.register("founder").await;
     let person = it.register("person").await;
     let (_, bot) = it.api("POST", "/bots", json!({"name": "bot"})).await;
@@ -83,20 +77,22 @@ fn bot_with_webhook(it: &Administered, name: &str, domain: &str) -> Value {
 
 #[tim_macros::scenario]
 async fn tenant_leaves_webhooks_to_the_others_and_a_refused_bot_is_not_created() {
-    let it = Administered::start(
-        1,
-        "[tenants]\nenabled = true\n[upgrade]\nhold_feature_level = 3\n",
-    )
-    .await;
-    await_level(&it, 3).await;
+    let it = Administered::start(1, "[tenants]\nenabled = true\n").await;
     let create = async |name: &str, domain: &str| {
         it.api("POST", "/bots", bot_with_webhook(&it, name, domain))
             .await
             .0
     };
-    for number in 0..75 {
-        assert_eq!(create(&number.to_string(), "shop").await, 201);
-    }
+    assert_eq!(create("first", "shop").await, 201);
+    // One long URL stands for many bots. It takes three quarters of the 4 MiB for all webhooks.
+    let lengthen = |mut webhooks: Vec<(AccountId, BotWebhook)>| {
+        webhooks[0].1.url += &"x".repeat(3 << 20);
+        webhooks
+    };
+    let (database, epoch) = Databases::of(&it.cluster).await.at(BOT_WEBHOOKS_ID);
+    token::change_items(&database, epoch, BOT_WEBHOOKS_ID, &lengthen)
+        .await
+        .unwrap();
     assert_eq!(create("last", "shop").await, 409);
     assert_eq!(it.get(0, "/accounts?name=last&domain=shop").await.0, 404);
     assert_eq!(create("first", "bank").await, 201);
@@ -105,7 +101,6 @@ async fn tenant_leaves_webhooks_to_the_others_and_a_refused_bot_is_not_created()
 #[tim_macros::scenario]
 async fn refused_change_of_a_conversation_applies_no_field() {
     let it = Administered::start(1, "").await;
-    await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let (alice, bob) = it.cluster.friends("alice", "bob").await;
     let list = format!("/accounts/{alice}/conversations");
     let (status, _) = it
@@ -167,7 +162,6 @@ async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_
         "[tenants]\nenabled = true\n",
     )
     .await;
-    await_level(&it, FeatureLevel::SUPPORTED.0).await;
     let database_of = |id: &[u8]| slot(id).0 / (SLOT_COUNT / 2);
     let kept = database_of(b"bot webhooks");
     let data = it.cluster.directory.path().join("data");
