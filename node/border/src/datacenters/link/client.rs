@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_core::backoff::Backoff;
-use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::reachability::{Dependency, Probe};
 use tim_node_runtime::datacenters::{Connection, Link, Member, Phase};
 use tim_node_runtime::{clock, random};
@@ -140,6 +139,7 @@ impl BorderLink {
             )));
         }
         let server = handshake::verify(&topology, &own, &server)?;
+        let feature_level = handshake::check_level(&peer.name, reply.feature_level)?;
         self.border.runtime.databases.event_clock.observe(reply.unix_ms);
         let accepts_calls = match topology.phase {
             Phase::Inactive => false,
@@ -150,7 +150,7 @@ impl BorderLink {
             phase: server.phase,
             deployment: server.deployment,
             serves_join: reply.serves_join,
-            feature_level: FeatureLevel::clamped(reply.feature_level).max(Feature::DataCenters.level()),
+            feature_level,
             clock_offset_ms: reply.unix_ms.saturating_sub(midpoint_ms),
             round_trip,
             channel: accepts_calls.then(|| channel.clone()),

@@ -6,12 +6,13 @@ use futures::future::{Either, Ready, ready};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tim_catalogue::node::UNSUPPORTED_VERSION;
 use tim_core::border::registration::Message as _;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::Support;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::clock;
-use tim_node_runtime::datacenters::{DataCenters, Phase, Topology};
+use tim_node_runtime::datacenters::{self, DataCenters, Phase, Topology};
 use tim_proto::border::v1::link_server::Link;
 use tim_proto::border::v1::{HeartbeatReply, HeartbeatRequest, StandingReply, StandingRequest};
 use tonic::body::Body;
@@ -81,6 +82,14 @@ fn admit(topology: &Topology, caller: Option<Verified>) -> Result<DataCenterNumb
     number.ok_or_else(|| Status::permission_denied("the caller is not a member of this deployment"))
 }
 
+/// Refuses a caller that is too old. Only its reply to this node's own heartbeat shows its level.
+fn check_version(link: &datacenters::Link) -> Result<(), Status> {
+    match link {
+        datacenters::Link::Down(report) if *report.cause() == UNSUPPORTED_VERSION => Err(status(report)),
+        _ => Ok(()),
+    }
+}
+
 /// Wraps all services of the border listener.
 #[derive(Debug, Clone)]
 pub(super) struct Gate<S> {
@@ -105,7 +114,11 @@ impl<S: Service<http::Request<Body>, Response = http::Response<Body>>> Service<h
                 .extensions()
                 .get::<Session>()
                 .and_then(|session| *session.0.lock());
-            match admit(&self.data_centers.topology(), caller) {
+            let admitted = admit(&self.data_centers.topology(), caller).and_then(|number| {
+                check_version(&self.data_centers.link(number))?;
+                Ok(number)
+            });
+            match admitted {
                 Ok(number) => request.extensions_mut().insert(number),
                 Err(status) => return Either::Right(ready(Ok(status.into_http()))),
             };

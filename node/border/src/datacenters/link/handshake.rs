@@ -2,6 +2,7 @@
 
 use super::mismatch;
 use tim_catalogue::{Cause, Report, node as causes};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{DeploymentId, Phase, Topology};
 use tim_proto::border::v1 as api;
@@ -86,10 +87,33 @@ pub(super) fn verify(
     })
 }
 
+/// Returns the level that a peer agrees to, if it can read this data centre's events.
+pub(super) fn check_level(name: &str, reported: u32) -> Result<FeatureLevel, Report> {
+    let level = FeatureLevel::clamped(reported);
+    let floor = FeatureLevel::FLOOR;
+    if level >= floor {
+        return Ok(level);
+    }
+    let observed = format!("data centre {name} is below feature level {floor}, so its backlog is kept");
+    let remedy = format!("upgrade {name} to 0.8.0 or later, without upgrade.hold_feature_level");
+    Err(Report::new(&causes::UNSUPPORTED_VERSION, observed).with_remedy(&remedy))
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::record::tests::{config, record};
     use super::*;
+
+    #[test]
+    fn peer_below_the_floor_is_refused() {
+        for reported in 0..u32::from(FeatureLevel::FLOOR) {
+            assert_eq!(
+                check_level("west", reported).unwrap_err().cause().code,
+                "TIM-N105"
+            );
+        }
+        assert_eq!(check_level("west", 7).unwrap(), FeatureLevel(7));
+    }
 
     #[test]
     fn each_disagreement_has_its_code() {
