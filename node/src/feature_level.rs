@@ -10,8 +10,8 @@ use tim_cluster::control::ControlStatus;
 use tim_cluster::links::{CALL_TIMEOUT, Links};
 use tim_cluster::membership::Members;
 use tim_config::NodeConfig;
+use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::{Support, Upgrade};
-use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::id::NodeName;
 use tim_node_runtime::clock;
 use tim_node_runtime::databases::Databases;
@@ -22,6 +22,8 @@ use tim_store::{StoreError, level};
 use tokio::sync::watch;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+const _: () = assert!(tim_config::Upgrade::HOLD_MIN == FeatureLevel::FLOOR.0 as u32);
 
 /// Returns the levels that this node agrees to.
 pub(crate) fn support(config: &NodeConfig) -> Support {
@@ -74,7 +76,7 @@ impl LevelCoordinator {
             return Ok(());
         }
         let nodes = self.poll(active).await;
-        let peers = self.peers(active);
+        let peers = self.peers();
         let lagging = peers
             .iter()
             .filter(|(_, peer)| peer.is_none_or(|peer| peer.limit() <= active));
@@ -97,12 +99,8 @@ impl LevelCoordinator {
     }
 
     /// Returns what the other data centres agree to. They must read the events that this one writes.
-    fn peers(&self, active: FeatureLevel) -> Vec<(String, Option<Support>)> {
-        let Some(all) = self
-            .data_centers
-            .as_ref()
-            .filter(|_| active.enables(Feature::DataCenters))
-        else {
+    fn peers(&self) -> Vec<(String, Option<Support>)> {
+        let Some(all) = &self.data_centers else {
             return Vec::new();
         };
         let support = |number| all.feature_level(number).map(|level| Support::reported(level, 0));
@@ -144,12 +142,10 @@ impl LevelCoordinator {
         nodes: &[Option<Support>],
     ) -> Result<(), StoreError> {
         let store = self.databases.store();
-        let databases: Vec<_> = self
-            .databases
-            .declared()
-            .iter()
-            .map(|name| store.database(name).ok())
-            .collect();
+        // One that is still being opened may be below the floor, and in use by older nodes.
+        let open = |name| store.database(name).ok().filter(|_| self.databases.is_open(name));
+        let declared = self.databases.declared();
+        let databases: Vec<_> = declared.iter().map(open).collect();
         let stored: Vec<_> = databases
             .iter()
             .map(|database| level::stored(database.as_ref()?))

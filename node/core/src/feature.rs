@@ -177,8 +177,10 @@ impl Feature {
 pub struct FeatureLevel(pub u8);
 
 impl FeatureLevel {
-    /// The level of a new database, and of a node that reports none.
+    /// The level of a database, a row or a node that records none.
     pub const BASE: Self = Self(1);
+    /// The lowest level at which this build runs: the last release's. Data of lower levels is still read.
+    pub const FLOOR: Self = Self(7);
     /// The highest level that this build can read.
     pub const SUPPORTED: Self = Self(7);
 
@@ -207,7 +209,8 @@ impl fmt::Display for FeatureLevel {
     }
 }
 
-/// The cluster's active level as far as this node knows. It only rises, and clones share it.
+/// The cluster's active level as far as this node knows. It starts at the floor and only rises, and
+/// clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct FeatureGate(Arc<AtomicU8>);
 
@@ -215,7 +218,7 @@ impl FeatureGate {
     /// Returns the active level.
     #[must_use]
     pub fn level(&self) -> FeatureLevel {
-        FeatureLevel(self.0.load(Ordering::Relaxed)).max(FeatureLevel::BASE)
+        FeatureLevel(self.0.load(Ordering::Relaxed)).max(FeatureLevel::FLOOR)
     }
 
     /// Returns whether every node can read what the feature writes.
@@ -228,7 +231,7 @@ impl FeatureGate {
     pub fn raise(&self, level: FeatureLevel) -> bool {
         self.0
             .fetch_max(level.0, Ordering::Relaxed)
-            .max(FeatureLevel::BASE.0)
+            .max(FeatureLevel::FLOOR.0)
             < level.0
     }
 }

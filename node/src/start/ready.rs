@@ -28,6 +28,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         node.peers.links().clone(),
         node.members.clone(),
     );
+    node.databases.listen_for(node.membership.older_nodes());
     node.databases.configure(&node.config);
     node.control.run(Arc::new(DatabaseFounder {
         databases: Arc::clone(&node.databases),
@@ -38,7 +39,13 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         map = map_of_fences(node) => map,
         map = map_of_peers(node) => map,
     };
-    let _ = tokio::time::timeout(PARTIAL_AFTER, until_checked(node)).await;
+    loop {
+        let _ = tokio::time::timeout(PARTIAL_AFTER, until_checked(node)).await;
+        if !node.databases.is_raising_level() {
+            break;
+        }
+        until_raised(node).await;
+    }
     node.databases.refresh_level().await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
@@ -77,6 +84,17 @@ async fn until_checked(node: &Layers) {
     }
 }
 
+/// Waits while old data is raised to the floor. A node that joined meanwhile would get requests that it cannot
+/// serve.
+async fn until_raised(node: &Layers) {
+    say(node, "raising the feature level of old data");
+    let mut opened = node.databases.opened();
+    while node.databases.is_raising_level() {
+        let _ = tokio::time::timeout(RETRY, opened.changed()).await;
+    }
+    say(node, "waiting for databases");
+}
+
 fn say(node: &Layers, what: &str) {
     node.health.raise(
         Component::Start,
@@ -89,8 +107,12 @@ fn say(node: &Layers, what: &str) {
 /// new cluster waits for all of them.
 async fn map_of_fences(node: &Layers) -> Arc<PartitionMap> {
     let mut opened = node.databases.opened();
-    let begun = tokio::time::Instant::now();
+    let mut begun = tokio::time::Instant::now();
     loop {
+        if node.databases.is_raising_level() {
+            until_raised(node).await;
+            begun = tokio::time::Instant::now();
+        }
         let all = node.databases.declared().len();
         if opened.borrow_and_update().len() >= all {
             match node.databases.founding_map().await {

@@ -148,6 +148,7 @@ mod operation {
     mod maintenance_matrix;
     mod many_databases;
     mod network_partition;
+    mod old_data;
     mod presence_store;
     mod proxies;
     mod rebalance;

@@ -1,5 +1,6 @@
 //! Runs the membership protocol in a task, with a UDP socket and a clock.
 
+use super::older_nodes::OlderNodes;
 use super::seeds::{Resolver, addresses};
 use super::tick::TickWatch;
 use super::{Core, Effect, Event, MemberIdentity, MemberState, Members, Outside, Settings, next_generation};
@@ -83,6 +84,7 @@ enum Command {
 #[derive(Clone)]
 pub struct Membership {
     members: watch::Receiver<Arc<Members>>,
+    older_nodes: OlderNodes,
     commands: mpsc::Sender<Command>,
 }
 
@@ -90,6 +92,11 @@ impl Membership {
     /// Returns a watch on the live nodes.
     pub fn members(&self) -> watch::Receiver<Arc<Members>> {
         self.members.clone()
+    }
+
+    /// Returns the record of nodes that are ignored for their version.
+    pub fn older_nodes(&self) -> OlderNodes {
+        self.older_nodes.clone()
     }
 
     /// Changes this node's advertised state. Serving adds it to the view, and draining removes it.
@@ -141,6 +148,7 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
     let (members_sender, members) = watch::channel(Arc::new(core.members().clone()));
     let (commands, command_receiver) = mpsc::channel(QUEUE_MAX);
     let (events, event_receiver) = mpsc::channel(QUEUE_MAX);
+    let older_nodes = OlderNodes::default();
     let agent = Agent {
         core,
         began: Instant::now(),
@@ -150,6 +158,7 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
         opener: Opener::new(&gossip.cluster_id).with_features(gossip.features.clone()),
         gossip,
         members: members_sender,
+        older_nodes: older_nodes.clone(),
         events,
         metrics: GossipMetrics::default(),
         last_rejection_log: None,
@@ -158,7 +167,12 @@ pub fn start(gossip: Gossip) -> (Membership, mpsc::Receiver<MembershipEvent>) {
         port_checks: JoinSet::new(),
     };
     tokio::spawn(agent.run(command_receiver));
-    (Membership { members, commands }, event_receiver)
+    let membership = Membership {
+        members,
+        older_nodes,
+        commands,
+    };
+    (membership, event_receiver)
 }
 
 struct Agent {
@@ -168,6 +182,7 @@ struct Agent {
     opener: Opener,
     gossip: Gossip,
     members: watch::Sender<Arc<Members>>,
+    older_nodes: OlderNodes,
     events: mpsc::Sender<MembershipEvent>,
     metrics: GossipMetrics,
     last_rejection_log: Option<Instant>,
@@ -285,6 +300,9 @@ impl Agent {
 
     fn reject(&mut self, rejection: Rejection, from: SocketAddr) {
         self.metrics.rejected(rejection);
+        if rejection == Rejection::FeatureLevel {
+            self.older_nodes.record(from);
+        }
         let quiet = self
             .last_rejection_log
             .is_some_and(|last| last.elapsed() < REJECTION_LOG_INTERVAL);

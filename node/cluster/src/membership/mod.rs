@@ -9,10 +9,12 @@
 //! [`Membership::rejoin`], after giving up its homes and shards.
 
 mod agent;
+mod older_nodes;
 mod seeds;
 mod tick;
 
 pub use agent::{Gossip, Membership, MembershipError, MembershipEvent, start};
+pub use older_nodes::OlderNodes;
 pub use seeds::{Resolver, SystemResolver};
 pub use tick::TickWatch;
 pub use tim_gossip::membership::{

@@ -16,6 +16,7 @@ use std::time::Duration;
 use tim_catalogue::storage::CONNECTION_LIMIT;
 use tim_cluster::links::Links;
 use tim_cluster::membership::Members;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{DatabaseName, NodeName};
 use tim_core::rewind::continuity::{Claim, Claims, StoppedWriters};
 use tim_core::rewind::{HighWaterMark, Ledger};
@@ -72,6 +73,18 @@ pub(super) struct User {
 }
 
 impl User {
+    /// Returns the error for a database that is below the floor although the peer works with it.
+    pub(super) fn keeps_level(&self, database: &Database, level: FeatureLevel) -> StoreError {
+        if self.host != database.host() {
+            return self.conflict(database);
+        }
+        let node = &self.node;
+        StoreError::OlderNodeRuns {
+            database: database.name().clone(),
+            reason: format!("node {node} still uses it at level {level}"),
+        }
+    }
+
     /// Returns the error for a handle that leads elsewhere.
     pub(super) fn conflict(&self, database: &Database) -> StoreError {
         let node = &self.node;

@@ -129,6 +129,8 @@ impl Manager {
                         _ => {}
                     }
                 }
+                // First, so that a refusal leaves even the schema unchanged.
+                self.databases.reach_floor(database).await?;
                 migration::prepare(database).await?;
                 journal::check_hidden_sequence(database).await.map(|()| true)
             }

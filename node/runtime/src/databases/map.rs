@@ -243,8 +243,8 @@ pub(super) async fn founding_map(
     if !founded && let Ok(first) = PartitionMap::new(ranges, 1) {
         // No node serves before there is a fence, so an older one need not be waited for.
         for name in seen.answered.iter().filter(|_| seen.fences.is_empty()) {
-            let base = StoredLevel::at(FeatureLevel::BASE);
-            level::replace(&store.database(name)?, base, StoredLevel::at(level)).await?;
+            let floor = StoredLevel::at(FeatureLevel::FLOOR);
+            level::replace(&store.database(name)?, floor, StoredLevel::at(level)).await?;
         }
         for name in first.databases() {
             migration::create_fences(&store.database(name)?, &first).await?;
@@ -552,7 +552,7 @@ mod tests {
             migration::prepare(&database.unwrap()).await.unwrap();
         }
         let partitioning = tim_config::Partitioning::default();
-        let first = founding_map(&store, &partitioning, &names[..2], FeatureLevel::BASE)
+        let first = founding_map(&store, &partitioning, &names[..2], FeatureLevel::FLOOR)
             .await
             .unwrap();
         for (range, target) in first.ranges().iter().zip(&names[2..]) {
@@ -580,7 +580,7 @@ mod tests {
                     .unwrap();
             }
         }
-        let map = founding_map(&store, &partitioning, &names, FeatureLevel::BASE)
+        let map = founding_map(&store, &partitioning, &names, FeatureLevel::FLOOR)
             .await
             .unwrap();
         assert_eq!(map.databases(), [&names[2], &names[3]]);

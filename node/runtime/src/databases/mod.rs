@@ -29,6 +29,7 @@ mod disks;
 mod durability;
 mod encryption;
 mod expiry;
+mod floor;
 mod forward;
 mod founding;
 mod health;
@@ -154,6 +155,7 @@ pub struct Databases {
     declared: Declared,
     expected: map::expected::Expected,
     agreement: agreement::Agreement,
+    floor: floor::Floor,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     registry: Arc<HealthRegistry>,
     health: DatabaseHealth,
@@ -237,6 +239,7 @@ impl Databases {
             declared: Declared::default(),
             expected: map::expected::Expected::default(),
             agreement: agreement::Agreement::default(),
+            floor: floor::Floor::default(),
             initial_layout: parking_lot::RwLock::default(),
             health: DatabaseHealth::new(Arc::clone(&registry)),
             registry,

@@ -602,4 +602,14 @@ causes! {
         remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB",
         severity: Stays,
     }
+
+    OLDER_NODE_RUNS = "TIM-S211" {
+        name: "older_node_runs",
+        reason: "OlderNodeRuns",
+        what: "This node cannot join a running cluster below feature level 7.",
+        why: "A node of 0.7.0 or older is running, or a hold or another data centre keeps nodes of 0.8.0 at a lower level.",
+        meaning: "This node changes no data and is not ready. The other nodes keep serving.",
+        remedy: "return this node to its previous version, upgrade to 0.8.0 without upgrade.hold_feature_level and wait for level 7; or stop all nodes, and then start them with this version",
+        severity: Stays,
+    }
 }

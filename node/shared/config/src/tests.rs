@@ -134,6 +134,19 @@ fn an_unknown_key_in_the_environment_is_refused_too() {
 }
 
 #[test]
+fn hold_below_the_floor_is_refused_with_the_upgrade_step() {
+    let text = |level| format!("{SMALL}[upgrade]\nhold_feature_level = {level}\n");
+    for level in [1, 6] {
+        assert!(error_of(&text(level)).contains("under version 0.8.0"));
+    }
+    for level in [0, 7] {
+        let (_folder, files) = file(&text(level));
+        let config = load(&files, &BTreeMap::new()).unwrap();
+        assert_eq!(config.upgrade.hold_feature_level, level);
+    }
+}
+
+#[test]
 fn values_outside_their_range_are_named_with_the_valid_set() {
     let message = error_of(&format!("{SMALL}connections_max = 1\n"));
     assert_eq!(

@@ -9,16 +9,23 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct Upgrade {
     /// Keeps the cluster's feature level from rising above this value, so that the nodes can be rolled back.
-    /// 0 lets it rise once every node supports a higher level.
+    /// 0 lets it rise once every node supports a higher level. The lowest hold is 7.
     pub hold_feature_level: u32,
 }
 
 impl Upgrade {
+    /// The lowest level at which a node runs.
+    pub const HOLD_MIN: u32 = 7;
+
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
-        LoadError::in_range(
-            "upgrade.hold_feature_level",
-            u64::from(self.hold_feature_level),
-            0..=255,
-        )
+        let hold = self.hold_feature_level;
+        if hold == 0 || (Self::HOLD_MIN..=255).contains(&hold) {
+            return Ok(());
+        }
+        let valid = format!("0, or {} to 255", Self::HOLD_MIN);
+        let error = LoadError::invalid("upgrade.hold_feature_level", &hold.to_string(), &valid);
+        Err(error.with_remedy(
+            "remove the key; in a running cluster, do so under version 0.8.0 and wait for level 7 before you upgrade",
+        ))
     }
 }

@@ -189,6 +189,12 @@ pub enum StoreError {
         /// The lowest level that may use it.
         required: FeatureLevel,
     },
+    /// The database must be raised to the floor, which would lock out a running node. Nothing changed.
+    #[error(
+        "database {database} must be raised to feature level {}, but {reason}",
+        FeatureLevel::FLOOR
+    )]
+    OlderNodeRuns { database: DatabaseName, reason: String },
     /// A row was written by a newer version. Nothing changed.
     #[error("database {database}: a row in {table} has {property} {value}, which this version cannot read")]
     RowTooNew {
@@ -391,6 +397,7 @@ impl StoreError {
             | Self::RestoreUnfinished { .. }
             | Self::SchemaTooNew { .. }
             | Self::LevelTooHigh { .. }
+            | Self::OlderNodeRuns { .. }
             | Self::RowTooNew { .. }
             | Self::WrongStorageKey { .. }
             | Self::StorageKeyMissing { .. }
@@ -430,6 +437,7 @@ impl StoreError {
             Self::ForeignName { .. } => &storage::DATABASE_TWICE,
             Self::RestoreUnfinished { .. } => &storage::RESTORE_UNFINISHED,
             Self::SchemaTooNew { .. } | Self::LevelTooHigh { .. } => &storage::SCHEMA_TOO_NEW,
+            Self::OlderNodeRuns { .. } => &storage::OLDER_NODE_RUNS,
             Self::ServerChanged { .. } => &storage::SERVER_CHANGED,
             Self::RepairPending => &storage::REWOUND,
             Self::RewindUnconfirmed => &storage::REWIND_UNCONFIRMED,

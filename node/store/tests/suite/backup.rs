@@ -520,14 +520,11 @@ async fn one_used_database_stops_a_restore_before_any_other_is_touched() {
 }
 
 #[tokio::test]
-async fn feature_level_and_an_unfinished_rotation_carry_over() {
+async fn old_level_is_restored_at_the_floor_and_an_unfinished_rotation_carries_over() {
     let source = Databases::new(Engine::Sqlite, 2).await;
     let store = source.found().await;
     let map = source.even();
     let first = store.database(&database_name("d0")).unwrap();
-    let base = StoredLevel::at(FeatureLevel::BASE);
-    let level = StoredLevel::at(FeatureLevel(2));
-    assert!(level::replace(&first, base, level).await.unwrap());
     let names: Vec<String> = (0..8).map(|number| format!("token-{number}")).collect();
     for name in &names {
         put(&store, &map, name).await;
@@ -535,9 +532,12 @@ async fn feature_level_and_an_unfinished_rotation_carry_over() {
     while rotation::rotate(&first, 2).await.unwrap() != RotationStep::Done {}
 
     let target = Databases::new(Engine::Sqlite, 1).await;
-    let restored = target.restore_all(&whole("d0"), &dump(&store).await).await;
+    let (batches, mut settings) = dump(&store).await;
+    settings.level = FeatureLevel(2);
+    let restored = target.restore_all(&whole("d0"), &(batches, settings)).await;
     let database = restored.database(&database_name("d0")).unwrap();
-    assert_eq!(level::stored(&database), Some(level));
+    let floor = StoredLevel::at(FeatureLevel::FLOOR);
+    assert_eq!(level::stored(&database), Some(floor));
     let required = 2;
     let active = 2;
     let completed = 1;

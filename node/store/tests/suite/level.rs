@@ -18,7 +18,7 @@ use crate::support::{
 
 on_every_engine!(
     level_changes_only_from_the_expected_value_and_never_falls,
-    database_added_later_starts_at_the_active_level,
+    new_database_starts_at_the_floor,
     database_that_requires_a_higher_level_is_refused,
     newer_entries_are_skipped_and_left_intact,
     newer_account_is_an_error_and_is_not_overwritten,
@@ -58,44 +58,33 @@ async fn level_changes_only_from_the_expected_value_and_never_falls(engine: Engi
     let fresh = Fresh::new(engine).await;
     let leader = fresh.node().await;
     let follower = fresh.node().await;
-    let pair = Pair::new("alice", "bob");
+    fresh.sql("UPDATE tim_binding SET schema_minimum = 1").await;
     let replace = async |expected, wanted| level::replace(&leader, expected, wanted).await.unwrap();
-    assert!(replace(stored(1, 1), stored(1, 2)).await);
-    // Released nodes refuse any value above their schema version.
-    assert_eq!(column(&fresh).await, "2001001");
-    pair.befriend(&leader).await;
-    assert!(replace(stored(1, 2), stored(1, 1)).await);
+    assert!(replace(stored(1, 1), stored(1, 7)).await);
+    // Nodes that predate feature levels refuse any value above their schema version.
+    assert_eq!(column(&fresh).await, "7001001");
+    assert!(replace(stored(1, 7), stored(1, 1)).await);
     assert!(
-        !replace(stored(1, 2), stored(2, 2)).await,
+        !replace(stored(1, 7), stored(7, 7)).await,
         "the raise was withdrawn"
     );
     assert_eq!(column(&fresh).await, "1");
-
-    assert!(replace(stored(1, 1), stored(2, 2)).await);
-    assert!(!replace(stored(2, 2), stored(1, 1)).await);
-    assert_eq!(column(&fresh).await, "2002001");
     probe::run(&follower).await.unwrap();
-    pair.send(&follower, 2).await.unwrap();
-    assert_eq!(
-        [entries_at(&fresh, 1).await, entries_at(&fresh, 2).await],
-        ["2", "1"]
-    );
-    assert_eq!(bodies(&leader, &pair, EPOCH).await, ["hello", "hello", "text"]);
+    assert_eq!(level::stored(&follower), Some(stored(1, 1)));
+
+    assert!(replace(stored(1, 1), stored(7, 7)).await);
+    assert!(!replace(stored(7, 7), stored(1, 1)).await);
+    assert_eq!(column(&fresh).await, "7007001");
+    probe::run(&follower).await.unwrap();
+    assert_eq!(level::stored(&follower), Some(stored(7, 7)));
 }
 
-async fn database_added_later_starts_at_the_active_level(engine: Engine) {
-    let first = Fresh::new(Engine::Sqlite).await;
-    let added = Fresh::new(engine).await;
-    level::replace(&first.node().await, stored(1, 1), stored(2, 2))
-        .await
-        .unwrap();
-    let (store, database) = first.raw_node();
-    migration::prepare(&database).await.unwrap();
-    store.configure([(database_name("d1"), &added.dsn)]).unwrap();
-    migration::prepare(&store.database(&database_name("d1")).unwrap())
-        .await
-        .unwrap();
-    assert_eq!(column(&added).await, "2002001");
+async fn new_database_starts_at_the_floor(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    assert_eq!(column(&fresh).await, "7007001");
+    Pair::new("alice", "bob").befriend(&database).await;
+    assert_eq!(entries_at(&fresh, 7).await, "2");
 }
 
 async fn database_that_requires_a_higher_level_is_refused(engine: Engine) {
@@ -199,7 +188,7 @@ async fn newer_entries_are_skipped_and_left_intact(engine: Engine) {
     split.finish(&store).await;
     let target = store.database(&database_name("d1")).unwrap();
     assert_eq!(bodies(&target, &pair, Epoch(2)).await, skipping);
-    plant(&split.target, 1, 1).await;
+    plant(&split.target, 1, FeatureLevel::FLOOR.0).await;
     assert_eq!(
         bodies(&target, &pair, Epoch(2)).await[2..],
         ["three", "four", "five", "six", "seven"]
@@ -237,7 +226,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
         matches!(error, StoreError::RowTooNew { value: 200, .. }),
         "{error}"
     );
-    set_version(1).await;
+    set_version(FeatureLevel::FLOOR.0).await;
     assert_eq!(
         account::find(&database, EPOCH, &alice.id).await.unwrap(),
         Some(alice)

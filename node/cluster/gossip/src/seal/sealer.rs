@@ -21,7 +21,8 @@ impl Sealer {
         Self::supporting(FeatureLevel::SUPPORTED, cluster_id, boot)
     }
 
-    pub(super) fn supporting(level: FeatureLevel, cluster_id: &str, boot: u64) -> Self {
+    /// As [`Self::new`], for a sender that supports another level.
+    pub fn supporting(level: FeatureLevel, cluster_id: &str, boot: u64) -> Self {
         Self {
             cluster_id: cluster_id.to_owned(),
             boot,

@@ -112,16 +112,16 @@ fn sender_below_the_active_feature_level_is_rejected() {
     let ring = ring(&[1]);
     let features = FeatureGate::default();
     let mut opener = Opener::new("chat").with_features(features.clone());
-    // Nodes that predate feature levels count from 0.
-    let mut old = Sealer::supporting(FeatureLevel(0), "chat", 1);
-    let mut new = Sealer::new("chat", 2);
     let mut open = |sealer: &mut Sealer| opener.open(&ring, &sealer.seal(&ring, b"x").unwrap()).err();
-    assert_eq!((open(&mut old), open(&mut new)), (None, None));
-    features.raise(FeatureLevel(2));
-    assert_eq!(
-        (open(&mut old), open(&mut new)),
-        (Some(Rejection::FeatureLevel), None)
-    );
+    let mut new = Sealer::new("chat", 1);
+    assert_eq!(open(&mut new), None);
+    // Nodes that predate feature levels count from 0.
+    for level in 0..FeatureLevel::FLOOR.0 {
+        let mut old = Sealer::supporting(FeatureLevel(level), "chat", 2);
+        assert_eq!(open(&mut old), Some(Rejection::FeatureLevel));
+    }
+    features.raise(FeatureLevel(FeatureLevel::SUPPORTED.0 + 1));
+    assert_eq!(open(&mut new), Some(Rejection::FeatureLevel));
     assert_eq!(
         open(&mut Sealer::supporting(FeatureLevel(0), "other", 3)),
         Some(Rejection::Forged)

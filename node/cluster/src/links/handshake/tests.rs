@@ -144,7 +144,8 @@ fn caller_below_the_active_feature_level_is_refused() {
     let caller = handshaker("chat", "chat-0", &[1]);
     let (new, _) = caller.offer(&[9; 32]);
     let mut old = HandshakeRequest {
-        version_max: 1,
+        version_min: 1,
+        version_max: u32::from(FeatureLevel::FLOOR) - 1,
         ..new.clone()
     };
     let proof = hmac::sign(
@@ -156,8 +157,8 @@ fn caller_below_the_active_feature_level_is_refused() {
         let judged = server.judge(request, &connection("tim://chat/node/chat-0", 9));
         judged.map(|(reply, _)| reply.version)
     };
-    assert_eq!(version(&old), Ok(1));
-    features.raise(FeatureLevel(2));
     assert_eq!(version(&old), Err(Refused::Version));
     assert_eq!(version(&new), Ok(FeatureLevel::SUPPORTED.into()));
+    features.raise(FeatureLevel(FeatureLevel::SUPPORTED.0 + 1));
+    assert_eq!(version(&new), Err(Refused::Version));
 }

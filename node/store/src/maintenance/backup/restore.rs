@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tim_catalogue::{Report, storage};
+use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::Slot;
 use tim_core::map::PartitionMap;
@@ -256,7 +257,9 @@ impl Writer<'_> {
             }
         }
         let text = "UPDATE tim_binding SET schema_minimum = schema_minimum % 1000 + ? WHERE id = 1";
-        let level = migration::encode_level(StoredLevel::at(self.settings.level));
+        // No older node uses a restored database, and the restore itself has written rows at the floor.
+        let level = self.settings.level.max(FeatureLevel::FLOOR);
+        let level = migration::encode_level(StoredLevel::at(level));
         transaction
             .run(summary("UPDATE", "tim_binding"), text, params![level])
             .await?;

@@ -73,7 +73,7 @@ async fn fill_a_database_of_each_new_level() {
         let database = announcing(&fresh, true).await;
         let raised = level::replace(
             &database,
-            StoredLevel::at(FeatureLevel::BASE),
+            StoredLevel::at(FeatureLevel::FLOOR),
             StoredLevel::at(level),
         );
         assert!(raised.await.unwrap());
