@@ -2,8 +2,8 @@ apiVersion: v2
 name: tim-operator
 description: Kubernetes operator for TimCluster, a self-hosted instant-messaging server.
 type: application
-version: 0.8.0
-appVersion: "0.8.0"
+version: 0.9.0
+appVersion: "0.9.0"
 kubeVersion: ">=1.33.0-0"
 keywords: [chat, messaging, tim, operator]
 annotations:

@@ -10,7 +10,7 @@
     <dependency>
       <groupId>io.timcluster</groupId>
       <artifactId>timcluster</artifactId>
-      <version>0.8.0</version>
+      <version>0.9.0</version>
     </dependency>
   </dependencies>
   <build>

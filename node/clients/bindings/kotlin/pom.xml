@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.timcluster</groupId>
   <artifactId>timcluster</artifactId>
-  <version>0.8.0</version>
+  <version>0.9.0</version>
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <kotlin.version>2.1.21</kotlin.version>
