@@ -271,7 +271,7 @@ pub(crate) fn dsns(config: &NodeConfig) -> anyhow::Result<Vec<(DatabaseName, Str
     let mut dsns = Vec::new();
     for name in &config.storage.databases {
         let file = config.storage.dsn_directory.join(name);
-        let dsn = std::fs::read_to_string(&file).map_err(|error| {
+        let dsn = tim_config::text::read(&file).map_err(|error| {
             let observed = format!(
                 "database {name}: cannot read the DSN from {}: {error}",
                 file.display()

@@ -210,14 +210,15 @@ fn admin_token(name: &str, role: Role, tenant: Option<&str>) -> ExitCode {
 
 #[allow(clippy::print_stdout, reason = "the result of the command")]
 fn admin_password(name: &str) -> ExitCode {
-    let mut password = Zeroizing::new(String::new());
+    let mut line = Zeroizing::new(Vec::new());
     let read = std::io::stdin()
         .lock()
         .take(PASSWORD_BYTES_MAX)
-        .read_line(&mut password);
-    if let Err(error) = read {
-        return say(&reported(error.into()), EXIT_FAILED);
-    }
+        .read_until(b'\n', &mut line);
+    let password = match read.and_then(|_| tim_config::text::decode(&line)) {
+        Ok(password) => Zeroizing::new(password),
+        Err(error) => return say(&reported(error.into()), EXIT_FAILED),
+    };
     match tim_node_service::accounts::hash_password(password.trim_end_matches(['\r', '\n'])) {
         Ok(hash) => {
             print!("[[users]]\nname = \"{name}\"\npassword_hash = \"{hash}\"\n");

@@ -14,7 +14,7 @@ use tim_wire::IdScheme;
 /// The number of engine shards. A DSN that cannot be read yet counts as a database server.
 pub(super) fn engine_shards(config: &NodeConfig) -> usize {
     let is_sqlite = |name: &String| {
-        let dsn = std::fs::read_to_string(config.storage.dsn_directory.join(name));
+        let dsn = tim_config::text::read(&config.storage.dsn_directory.join(name));
         dsn.is_ok_and(|dsn| dsn.trim_start().starts_with("sqlite:"))
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);

@@ -61,7 +61,7 @@ fn reload(path: &Path, store: &Store) -> Result<KeyTag, Report> {
 }
 
 fn read(path: &Path) -> Result<Vec<StorageKey>, Report> {
-    let text = Zeroizing::new(std::fs::read_to_string(path).map_err(|error| unreadable(path, error))?);
+    let text = Zeroizing::new(tim_config::text::read(path).map_err(|error| unreadable(path, error))?);
     let lines = (1..).zip(text.split_whitespace());
     lines
         .map(|(number, line): (u32, _)| {

@@ -412,8 +412,8 @@ fn client(url: &str, trust: Trust) -> Outcome<Client> {
 fn trusting(file: &Path) -> Outcome<rustls::ClientConfig> {
     let unusable = |reason: String| Failure::usage(format!("--ca-file {}: {reason}", file.display()));
     let mut roots = rustls::RootCertStore::empty();
-    let read = CertificateDer::pem_file_iter(file).map_err(|error| unusable(error.to_string()))?;
-    for certificate in read {
+    let pem = tim_config::text::read(file).map_err(|error| unusable(error.to_string()))?;
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
         let certificate = certificate.map_err(|error| unusable(error.to_string()))?;
         roots
             .add(certificate)

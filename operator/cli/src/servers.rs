@@ -126,7 +126,11 @@ pub fn trusting_shown(
         return Ok(None);
     }
     let own = folder.tls().join(AUTHORITY_FILE);
-    let read = |file: &Path| std::fs::read(file).map_err(|error| error.to_string());
+    let read = |file: &Path| {
+        tim_config::text::read(file)
+            .map(String::into_bytes)
+            .map_err(|error| error.to_string())
+    };
     let known = read(&own).and_then(|authorities| known::trusting(&authorities, &read(&shown)?));
     let known = known.map_err(|why| Failure::usage(format!("{}: {why}", shown.display())))?;
     Ok(Some(known))
@@ -237,8 +241,10 @@ pub fn trusting_others(authorities: Option<&Path>) -> Outcome<Option<Arc<ClientC
 
 fn trusting_file(server: Server, file: &Path) -> Outcome<Server> {
     let refused = |why: String| Failure::usage(format!("--ca {}: {why}", file.display()));
-    let pem = std::fs::read(file).map_err(|error| refused(error.to_string()))?;
-    server.trusting(&pem).map_err(|error| refused(error.to_string()))
+    let pem = tim_config::text::read(file).map_err(|error| refused(error.to_string()))?;
+    server
+        .trusting(pem.as_bytes())
+        .map_err(|error| refused(error.to_string()))
 }
 
 /// Returns a TLS configuration that trusts the system's CAs.

@@ -33,7 +33,7 @@ pub struct Resolved {
 /// Returns the ID for the text of a key file, or `None` if it is malformed.
 pub fn cluster_id(key_file: &[u8]) -> Option<String> {
     // A backup that PowerShell has written is UTF-16.
-    let text = Zeroizing::new(tim_config::text::decode(key_file.to_vec()).ok()?);
+    let text = Zeroizing::new(tim_config::text::decode(key_file).ok()?);
     Some(KeyFile::parse(&text).ok()?.cluster().to_string())
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Access, Credentials, Token};
 use sha2::{Digest as _, Sha256};
-use std::io::{ErrorKind, Read as _};
+use std::io::ErrorKind;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
@@ -84,10 +84,8 @@ fn first_token(path: &Path) -> Result<Option<Token>, Report> {
 }
 
 fn text(path: &Path) -> std::io::Result<Zeroizing<String>> {
-    let mut text = Zeroizing::new(String::new());
-    let file = std::fs::File::open(path)?;
-    let length = file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text)?;
-    if length as u64 > FILE_BYTES_MAX {
+    let text = Zeroizing::new(tim_config::text::read(path)?);
+    if text.len() as u64 > FILE_BYTES_MAX {
         let reason = format!("more than {FILE_BYTES_MAX} bytes");
         return Err(std::io::Error::new(ErrorKind::FileTooLarge, reason));
     }

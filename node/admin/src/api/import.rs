@@ -81,12 +81,8 @@ pub(super) async fn import(
     request: Request,
 ) -> Result<Json<Imported>, Problem> {
     let body = limits::body(request.into_body(), &state).await?;
-    let text = std::str::from_utf8(&body).map_err(|_| Problem::field("body", "is not UTF-8"))?;
-    let lines: Vec<String> = text
-        .trim_start_matches('\u{feff}')
-        .lines()
-        .map(str::to_owned)
-        .collect();
+    let text = tim_config::text::decode(&body).map_err(|error| Problem::field("body", &error.to_string()))?;
+    let lines: Vec<String> = text.lines().map(str::to_owned).collect();
     if lines.len() > LINES_MAX {
         let observed = format!("{} lines; valid: at most {LINES_MAX}", lines.len());
         return Err(Problem::field("body", &observed));

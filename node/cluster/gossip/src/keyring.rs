@@ -183,7 +183,7 @@ impl KeyRing {
     /// # Errors
     /// As [`KeyRing::parse`], or the file cannot be read.
     pub fn load(path: &Path) -> Result<Self, KeyRingError> {
-        let text = std::fs::read_to_string(path).map_err(|source| KeyRingError::Unreadable {
+        let text = tim_config::text::read(path).map_err(|source| KeyRingError::Unreadable {
             path: path.to_owned(),
             source,
         })?;

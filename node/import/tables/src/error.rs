@@ -1,12 +1,18 @@
 //! Errors that concern a whole file.
 
+use std::io;
+
+/// The alternative to saving a file as UTF-8.
+pub const ENCODING_REMEDY: &str =
+    "or name its encoding with --encoding, such as windows-1250, windows-1252 or gbk";
+
 /// Why no record of a file can be read. Each message names the cause and the remedy, but not the file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// Reading failed.
     #[error("cannot read the file: {0}; check its path and permissions")]
-    Io(#[from] std::io::Error),
+    Io(#[source] io::Error),
     /// The path is a directory or a pipe.
     #[error("not a regular file; a table is read more than once, so save it to a file first")]
     NotAFile,
@@ -16,8 +22,8 @@ pub enum Error {
     /// An option is invalid, or contradicts the file.
     #[error("{0}")]
     Options(String),
-    /// The file is not text, or its encoding is ambiguous.
-    #[error("{0}")]
+    /// The file is not text in its encoding.
+    #[error("{0}, {ENCODING_REMEDY}")]
     Encoding(String),
     /// The rows cannot be told apart from this line on.
     #[error("line {line}: {reason}")]
@@ -30,6 +36,15 @@ pub enum Error {
     /// A column is missing, duplicated or ambiguous.
     #[error("{0}")]
     Columns(String),
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        if tim_config::text::is_undecodable(&error) {
+            return Self::Encoding(error.to_string());
+        }
+        Self::Io(error)
+    }
 }
 
 impl Error {

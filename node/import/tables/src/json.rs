@@ -22,13 +22,13 @@ pub(crate) const RECORD_TYPES: [&str; 7] = [
 const START_BYTES: usize = 4 << 10;
 const KEY_BYTES_MAX: usize = 1 << 10;
 
-/// Returns whether the first 4 KiB of a file are in the bulk format: JSON Lines whose objects have a record's
+/// Returns whether the first 4 KiB of a file's text are in the bulk format: JSON Lines whose objects have a record's
 /// `type`. Any other file, including an empty one and JSON Lines without `type`, is for
 /// [`open`](crate::open).
 #[must_use]
 pub fn is_json_lines(first_bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(first_bytes);
-    let compact: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
+    let compact: String = text.split_whitespace().collect();
     // Records have no arrays of objects, so one is a wrapper's.
     let (records, wrapped) = compact.split_at(compact.find("[{").unwrap_or(compact.len()));
     let has_type = |name: &&str| records.contains(&format!(r#""type":"{name}""#));

@@ -5,7 +5,6 @@
 //! such as the order of day and month. Iterating reads it again. Only one row is in memory at a time.
 
 mod csv;
-mod encoding;
 mod error;
 mod header;
 mod identifier;
@@ -19,7 +18,7 @@ mod text;
 mod time;
 mod words;
 
-pub use error::Error;
+pub use error::{ENCODING_REMEDY, Error};
 pub use json::is_json_lines;
 pub use options::{DateOrder, Kind, Options};
 
@@ -39,7 +38,7 @@ pub struct Table {
 /// Opens a CSV or JSON file. This blocks while it reads the whole file.
 ///
 /// # Errors
-/// The file is unreadable, empty or malformed, or its encoding or columns are ambiguous. An error in a single
+/// The file is unreadable, empty, malformed or in another encoding, or its columns are ambiguous. An error in a single
 /// row is returned as that row's [`Item`] instead.
 pub fn open(path: &Path, options: &Options) -> Result<Table, Error> {
     if !std::fs::metadata(path)?.is_file() {
@@ -65,11 +64,13 @@ fn rows(input: &Input) -> Result<Box<dyn Rows>, Error> {
 
 impl Table {
     fn new(source: Source, options: &Options) -> Result<Self, Error> {
-        let mut notes = Vec::new();
-        let input = encoding::detect(source, options.encoding.as_deref(), &mut notes)?;
+        let input = Input {
+            source,
+            encoding: options.encoding,
+        };
         let mut first_pass = rows(&input)?;
         let columns = survey::columns(&mut *first_pass)?;
-        notes.extend(first_pass.note());
+        let notes = Vec::from_iter(first_pass.note());
         Ok(Self {
             layout: Layout::new(&columns, options, notes)?,
             rows: Some(rows(&input)?),
@@ -88,7 +89,7 @@ impl Table {
         &self.layout.ignored
     }
 
-    /// Returns the assumptions that the user should see, such as a detected legacy encoding.
+    /// Returns the assumptions that the user should see, such as skipped lines.
     #[must_use]
     pub fn notes(&self) -> &[String] {
         &self.layout.notes

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use tim_config::text::Encoding;
 
 /// How to read a file. Everything is optional.
 #[derive(Debug, Clone, Default)]
@@ -14,8 +15,8 @@ pub struct Options {
     pub date_order: Option<DateOrder>,
     /// The zone of times that have none, as an IANA name or an offset. The default is UTC.
     pub time_zone: Option<String>,
-    /// The encoding of a file without a byte order mark, as a WHATWG label such as `gbk`.
-    pub encoding: Option<String>,
+    /// The encoding of a file without a byte order mark. The default is UTF-8.
+    pub encoding: Option<&'static Encoding>,
 }
 
 /// The kinds of table, in the order in which they must be imported.

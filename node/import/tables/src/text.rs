@@ -1,14 +1,13 @@
 //! Streams a file as UTF-8, counts its lines and limits the size of a row.
 
 use crate::error::Error;
-use encoding_rs::{Decoder, DecoderResult, Encoding};
-use std::io::{self, BufRead, BufReader, Cursor};
+use std::io::{self, BufRead as _, Cursor, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
+use tim_config::text::{Encoding, Reader};
 
 /// Maximum size of a row, in UTF-8.
 pub(crate) const ROW_BYTES_MAX: usize = 1 << 20;
-const BUFFER_BYTES: usize = 8 << 10;
 
 /// Bytes that can be read more than once.
 pub(crate) enum Source {
@@ -17,28 +16,26 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    pub(crate) fn open(&self) -> io::Result<Box<dyn BufRead + Send>> {
+    fn open(&self) -> io::Result<Box<dyn Read + Send>> {
         Ok(match self {
-            Self::File(path) => Box::new(BufReader::new(std::fs::File::open(path)?)),
+            Self::File(path) => Box::new(std::fs::File::open(path)?),
             Self::Bytes(bytes) => Box::new(Cursor::new(Arc::clone(bytes))),
         })
     }
 }
 
-/// A source and its encoding.
+/// A source, and its encoding if it has no byte order mark.
 pub(crate) struct Input {
     pub(crate) source: Source,
-    pub(crate) encoding: &'static Encoding,
+    pub(crate) encoding: Option<&'static Encoding>,
 }
 
 impl Input {
     pub(crate) fn text(&self) -> io::Result<Text> {
         Ok(Text {
-            bytes: self.source.open()?,
-            decoder: self.encoding.new_decoder_with_bom_removal(),
-            decoded: String::with_capacity(BUFFER_BYTES),
+            reader: Reader::new(self.source.open()?, self.encoding)?,
+            chunk: Vec::new(),
             position: 0,
-            rest: Rest::More,
             line: 1,
             previous: 0,
             row_line: 1,
@@ -47,20 +44,12 @@ impl Input {
     }
 }
 
-/// The input after the decoded buffer.
-enum Rest {
-    More,
-    Malformed,
-    End,
-}
-
 /// One pass over an [`Input`].
 pub(crate) struct Text {
-    bytes: Box<dyn BufRead + Send>,
-    decoder: Decoder,
-    decoded: String,
+    reader: Reader<Box<dyn Read + Send>>,
+    /// A copy of the reader's buffer, which saves several calls per byte.
+    chunk: Vec<u8>,
     position: usize,
-    rest: Rest,
     line: u64,
     previous: u8,
     row_line: u64,
@@ -81,21 +70,15 @@ impl Text {
     }
 
     pub(crate) fn peek(&mut self) -> Result<Option<u8>, Error> {
-        while self.position == self.decoded.len() {
-            match self.rest {
-                Rest::More => self.decode()?,
-                Rest::End => return Ok(None),
-                Rest::Malformed => {
-                    return Err(Error::Encoding(format!(
-                        "line {} is not valid {}; save the file as UTF-8 without binary columns, or name its encoding \
-                         with --encoding, such as gbk, shift_jis, windows-1251 or windows-1252",
-                        self.line,
-                        self.decoder.encoding().name()
-                    )));
-                }
+        if self.position == self.chunk.len() {
+            self.chunk = self.reader.fill_buf()?.to_vec();
+            self.reader.consume(self.chunk.len());
+            self.position = 0;
+            if self.chunk.is_empty() {
+                return Ok(None);
             }
         }
-        Ok(Some(self.decoded.as_bytes()[self.position]))
+        Ok(Some(self.chunk[self.position]))
     }
 
     pub(crate) fn take(&mut self) -> Result<Option<u8>, Error> {
@@ -120,21 +103,5 @@ impl Text {
             Some(byte) if wanted(byte) => self.take(),
             _ => Ok(None),
         }
-    }
-
-    fn decode(&mut self) -> io::Result<()> {
-        self.decoded.clear();
-        self.position = 0;
-        let bytes = self.bytes.fill_buf()?;
-        let is_last = bytes.is_empty();
-        let decoder = &mut self.decoder;
-        let (result, read) = decoder.decode_to_string_without_replacement(bytes, &mut self.decoded, is_last);
-        self.bytes.consume(read);
-        self.rest = match result {
-            DecoderResult::Malformed(..) => Rest::Malformed,
-            DecoderResult::InputEmpty if is_last => Rest::End,
-            _ => Rest::More,
-        };
-        Ok(())
     }
 }

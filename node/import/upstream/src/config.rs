@@ -79,7 +79,7 @@ struct File {
 
 impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self, Error> {
-        let text = std::fs::read_to_string(path).map_err(|error| invalid(path, error))?;
+        let text = tim_config::text::read(path).map_err(|error| invalid(path, error))?;
         Self::parse(path, &text)
     }
 

@@ -69,7 +69,7 @@ pub(super) struct Manager {
 
 impl Manager {
     fn read_dsn(&self) -> Result<String, Report> {
-        let text = std::fs::read_to_string(&self.dsn_file).map_err(|error| {
+        let text = tim_config::text::read(&self.dsn_file).map_err(|error| {
             let observed = format!(
                 "database {}: cannot read the DSN from {}: {error}",
                 self.name,
@@ -166,7 +166,7 @@ impl Manager {
     /// Returns the epoch of the data that a database's DSN file now leads to, if that can be read.
     async fn epoch_behind_dsn(&self, name: &DatabaseName) -> Option<u64> {
         let file = self.databases.agreement.dsn_files.lock().get(name).cloned()?;
-        let dsn = std::fs::read_to_string(file).ok()?;
+        let dsn = tim_config::text::read(&file).ok()?;
         let database = self
             .databases
             .store()
@@ -273,7 +273,7 @@ impl Manager {
     /// Returns the last working DSN, with the copies of its changed files, if it differs from the present
     /// one.
     fn fallback_dsn(&self) -> Option<String> {
-        let text = self.dsn_file.read_copy(|copy| std::fs::read_to_string(copy))?;
+        let text = self.dsn_file.read_copy(tim_config::text::read)?;
         let mut dsn = text.trim().to_owned();
         for file in files_in_dsn(&text) {
             if let Some(copy) = self.dsn_file.file(file).copy()

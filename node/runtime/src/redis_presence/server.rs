@@ -52,9 +52,9 @@ impl Target {
         let authorities = if redis.ca_file.as_os_str().is_empty() {
             None
         } else {
-            Some(read("presence.redis.ca_file", &redis.ca_file)?)
+            Some(read("presence.redis.ca_file", &redis.ca_file)?.into_bytes())
         };
-        let url = String::from_utf8_lossy(&url).trim().to_owned();
+        let url = url.trim().to_owned();
         Ok(Self { url, authorities })
     }
 
@@ -197,8 +197,8 @@ fn require_suitable(address: &str, info: &str, mode: &str) -> Result<(), Report>
     }
 }
 
-fn read(key: &str, file: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(file).map_err(|error| format!("cannot read {} ({key}): {error}", file.display()))
+fn read(key: &str, file: &Path) -> Result<String, String> {
+    tim_config::text::read(file).map_err(|error| format!("cannot read {} ({key}): {error}", file.display()))
 }
 
 /// Fails with an I/O error after `timeout`.

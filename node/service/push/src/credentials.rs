@@ -6,11 +6,7 @@ use jsonwebtoken::{EncodingKey, Header};
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject as _;
 use serde_json::Value;
-use std::io::Read as _;
 use std::path::Path;
-
-/// Large enough for a system's CA bundle.
-const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// A file in `[push]` is unreadable or has the wrong format.
 #[derive(Debug, thiserror::Error)]
@@ -29,15 +25,8 @@ impl SetupError {
 }
 
 pub(crate) fn read(file: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    std::fs::File::open(file)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|error| format!("cannot read the file: {error}"))?;
-    if bytes.len() as u64 <= FILE_BYTES_MAX {
-        Ok(bytes)
-    } else {
-        Err(format!("the file is larger than {FILE_BYTES_MAX} bytes"))
-    }
+    let text = tim_config::text::read(file).map_err(|error| format!("cannot read the file: {error}"))?;
+    Ok(text.into_bytes())
 }
 
 /// Reads a P-256 private key in PKCS #8 or SEC 1 form. Also returns the public key as an uncompressed point.

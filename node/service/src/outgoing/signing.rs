@@ -28,17 +28,40 @@ pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&
 /// A shared secret that follows its file.
 pub(crate) type Secret = Arc<Reloaded<Vec<u8>>>;
 
-/// Reads the secret of a setting, and has its problems reported.
+/// Reads the secret of a setting, and has its problems reported. It is a key for HMAC, so it may be any bytes.
 pub(crate) fn watch(health: &HealthRegistry, setting: &str, file: &Outbound) -> Secret {
+    watch_with(health, setting, file, read)
+}
+
+/// Like [`watch`], for a secret that is sent as text.
+pub(crate) fn watch_text(health: &HealthRegistry, setting: &str, file: &Outbound) -> Secret {
+    watch_with(health, setting, file, read_text)
+}
+
+fn watch_with(
+    health: &HealthRegistry,
+    setting: &str,
+    file: &Outbound,
+    read: fn(&Path) -> Result<Vec<u8>, String>,
+) -> Secret {
     let file = file.clone();
     let secret = Arc::new(Reloaded::new(file.read_copy(read), move || read(&file)));
     health.watch(setting, &secret);
     secret
 }
 
-/// Reads a secret without its line ending.
 fn read(file: &Path) -> Result<Vec<u8>, String> {
-    let mut secret = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    let secret = std::fs::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    trimmed(file, secret)
+}
+
+fn read_text(file: &Path) -> Result<Vec<u8>, String> {
+    let secret = tim_config::text::read(file).map_err(|error| format!("{}: {error}", file.display()))?;
+    trimmed(file, secret.into_bytes())
+}
+
+/// Returns a secret without its line ending.
+fn trimmed(file: &Path, mut secret: Vec<u8>) -> Result<Vec<u8>, String> {
     let end = secret.trim_ascii_end().len();
     secret.truncate(end);
     match secret.len() {

@@ -3,6 +3,7 @@
 use super::admin::AdminOptions;
 use clap::Args;
 use std::path::PathBuf;
+use tim_config::text::{self, Encoding};
 use tim_import_format::Late;
 use tim_import_tables::{DateOrder, Kind};
 
@@ -39,9 +40,9 @@ pub struct BulkImportArguments {
     /// Time zone of times without an offset in tables, such as Europe/Berlin
     #[arg(long, value_name = "ZONE")]
     pub time_zone: Option<String>,
-    /// Encoding of the tables, such as windows-1252 (default: detected)
-    #[arg(long, value_name = "ENCODING")]
-    pub encoding: Option<String>,
+    /// Encoding of files without a byte order mark, such as windows-1252 (default: UTF-8)
+    #[arg(long, value_name = "ENCODING", value_parser = text::encoding, conflicts_with = "tim_config")]
+    pub encoding: Option<&'static Encoding>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub admin: AdminOptions,

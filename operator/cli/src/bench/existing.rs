@@ -33,8 +33,8 @@ impl Existing {
             Failure::usage(format!("--accounts {}: {cause}", path.display()))
                 .remedy(r#"name a JSON file such as {"prefix": "user-", "password": "secret"}"#)
         };
-        let content = std::fs::read(path).map_err(|error| unusable(error.to_string()))?;
-        let existing = serde_json::from_slice::<Self>(&content);
+        let content = tim_config::text::read(path).map_err(|error| unusable(error.to_string()))?;
+        let existing = serde_json::from_str::<Self>(&content);
         existing.map(Some).map_err(|error| unusable(error.to_string()))
     }
 }

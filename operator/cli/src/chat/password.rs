@@ -5,9 +5,10 @@
 use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
 use nix::sys::termios::{LocalFlags, SetArg, Termios, tcgetattr, tcsetattr};
-use std::io::{BufRead, BufReader, stdin};
+use std::io::{BufRead, stdin};
 use std::path::Path;
 use tim_catalogue::command_line;
+use tim_config::text;
 
 /// The environment variable with the password.
 const VARIABLE: &str = "TIM_PASSWORD";
@@ -26,19 +27,28 @@ pub(crate) fn given(file: Option<&Path>) -> Outcome<Option<String>> {
             .filter(|password| !password.is_empty()));
     };
     let refused = |why: &str| Failure::usage(format!("--password-file {}: {why}", file.display()));
-    let mut line = String::new();
     let read = if file == Path::new("-") {
         // The rest of the input stays in the shared buffer, for the chat.
-        stdin().lock().read_line(&mut line)
+        let mut line = Vec::new();
+        stdin()
+            .lock()
+            .read_until(b'\n', &mut line)
+            .and_then(|_| text::decode(&line))
     } else {
-        std::fs::File::open(file).and_then(|file| BufReader::new(file).read_line(&mut line))
+        first_line(file)
     };
-    read.map_err(|error| refused(&error.to_string()))?;
+    let line = read.map_err(|error| refused(&error.to_string()))?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
         return Err(refused("the first line is empty; it must contain the password"));
     }
     Ok(Some(password.to_owned()))
+}
+
+fn first_line(file: &Path) -> std::io::Result<String> {
+    let mut line = String::new();
+    text::Reader::new(std::fs::File::open(file)?, None)?.read_line(&mut line)?;
+    Ok(line)
 }
 
 /// Prompts for an account's password without echo.
@@ -100,7 +110,7 @@ mod tests {
     fn the_first_line_of_a_file_is_the_password() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("password");
-        std::fs::write(&file, "two words \r\nnot this\n").unwrap();
+        std::fs::write(&file, "\u{feff}two words \r\nnot this\n").unwrap();
         assert_eq!(given(Some(&file)).unwrap().as_deref(), Some("two words "));
         std::fs::write(&file, "\n").unwrap();
         assert!(

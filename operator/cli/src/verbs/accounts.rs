@@ -18,9 +18,9 @@ use batch::{Batch, Batches};
 use hyper::Method;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::io::{self, Read};
 use std::path::Path;
 use tim_catalogue::command_line;
-use tokio::io::AsyncRead;
 
 const SCHEMA_VERSION: u32 = 1;
 /// Maximum number of rejected lines listed. Further ones are only counted.
@@ -150,7 +150,7 @@ fn summary(told: &AccountsDocument) -> String {
 
 async fn import(
     terminal: &Terminal,
-    input: Box<dyn AsyncRead + Send + Unpin>,
+    mut batches: Batches,
     endpoint: Option<&Endpoint>,
 ) -> Outcome<AccountsDocument> {
     let mut told = AccountsDocument {
@@ -158,20 +158,12 @@ async fn import(
         dry_run: endpoint.is_none(),
         ..AccountsDocument::default()
     };
-    let mut batches = Batches::new(input);
-    let encoding = batches.wide_encoding().await;
-    if let Some(encoding) = encoding.map_err(|error| stopped(&batches, &error.to_string()))? {
-        let name = encoding.name();
-        return Err(
-            Failure::usage(format!("the input is encoded in {name}, not UTF-8"))
-                .remedy(format!("iconv -f {name} -t UTF-8 FILE | tim accounts import -")),
-        );
-    }
-    while let Some(batch) = batches
-        .next()
-        .await
-        .map_err(|error| stopped(&batches, &error.to_string()))?
-    {
+    loop {
+        let batch;
+        (batch, batches) = blocking(move || (batches.next(), batches)).await?;
+        let Some(batch) = batch.map_err(|error| stopped(&batches, &error.to_string()))? else {
+            break;
+        };
         told.lines += batch.lines;
         let mut refused = batch.refused.clone();
         let handed = match endpoint.filter(|_| !batch.body.is_empty()) {
@@ -228,13 +220,23 @@ fn stopped(batches: &Batches, reason: &str) -> Failure {
     Failure::new(&command_line::IMPORT_STOPPED, observed)
 }
 
-async fn open(file: &Path) -> Outcome<Box<dyn AsyncRead + Send + Unpin>> {
-    if file == Path::new("-") {
-        return Ok(Box::new(tokio::io::stdin()));
-    }
-    match tokio::fs::File::open(file).await {
-        Ok(opened) => Ok(Box::new(opened)),
-        Err(error) => Err(Failure::usage(format!("{}: {error}", file.display()))
-            .remedy("specify a readable file, or - for standard input")),
-    }
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Outcome<T> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| Failure::unexpected(&error))
+}
+
+async fn open(file: &Path) -> Outcome<Batches> {
+    let path = file.to_owned();
+    let opened = blocking(move || {
+        let input: Box<dyn Read + Send> = if path == Path::new("-") {
+            Box::new(io::stdin())
+        } else {
+            Box::new(std::fs::File::open(path)?)
+        };
+        Batches::new(input)
+    });
+    opened.await?.map_err(|error| {
+        Failure::usage(format!("{}: {error}", file.display()))
+            .remedy("specify a readable file, or - for standard input")
+    })
 }

@@ -51,7 +51,7 @@ impl Tls {
         }
         let file = &config.link_key_file;
         let load = || -> Result<Self, Error> {
-            let text = Zeroizing::new(std::fs::read_to_string(file)?);
+            let text = Zeroizing::new(tim_config::text::read(file)?);
             match previous.filter(|previous| previous.source == text) {
                 Some(previous) => Ok(previous.clone()),
                 None => Self::derive(text),

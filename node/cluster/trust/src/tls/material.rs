@@ -79,7 +79,9 @@ impl Material {
     pub fn load(directory: &Path, stem: &str, expected: &PeerIdentity) -> Result<Self, MaterialError> {
         let read = |name: String| {
             let path = directory.join(name);
-            std::fs::read(&path).map_err(|source| MaterialError::Unreadable { path, source })
+            tim_config::text::read(&path)
+                .map(String::into_bytes)
+                .map_err(|source| MaterialError::Unreadable { path, source })
         };
         let roots = read("ca.crt".to_owned())?;
         let chain = read(format!("{stem}.crt"))?;

@@ -81,10 +81,12 @@ impl ServerCertificate {
     /// A file is unreadable or invalid. The error names it.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, ServerCertificateError> {
         let read = |path: &Path| {
-            std::fs::read(path).map_err(|source| ServerCertificateError::Unreadable {
-                path: path.to_owned(),
-                source,
-            })
+            tim_config::text::read(path)
+                .map(String::into_bytes)
+                .map_err(|source| ServerCertificateError::Unreadable {
+                    path: path.to_owned(),
+                    source,
+                })
         };
         let chain = read(certificate)?;
         let secret = Zeroizing::new(read(key)?);

@@ -2,7 +2,7 @@
 
 use super::{BCRYPT, HASH, named};
 use crate::{DateOrder, Options, from_bytes};
-use encoding_rs::{GBK, WINDOWS_1252};
+use encoding_rs::{Encoding, GBK, WINDOWS_1252};
 use jiff::Timestamp;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -199,7 +199,7 @@ fn round_trip(seed: u64) {
         _ => text.clone().into_bytes(),
     };
     let options = Options {
-        encoding: (encoding == "gbk").then(|| encoding.to_owned()),
+        encoding: Encoding::for_label(encoding.as_bytes()),
         date_order: date.contains('/').then_some(DateOrder::DayFirst),
         ..Options::default()
     };

@@ -1,6 +1,6 @@
 //! Files and rows that are refused, with their causes.
 
-use super::{accounts, read};
+use super::{account, accounts, named, read};
 use crate::text::ROW_BYTES_MAX;
 use crate::{Error, Options, from_bytes};
 
@@ -93,7 +93,7 @@ fn broken_syntax_names_its_line() {
 fn rows_are_limited_in_size_and_columns() {
     let input = crate::text::Input {
         source: crate::text::Source::Bytes(vec![b'x'; ROW_BYTES_MAX + 1].into()),
-        encoding: encoding_rs::UTF_8,
+        encoding: None,
     };
     let mut text = input.text().unwrap();
     let error = (0..=ROW_BYTES_MAX).find_map(|_| text.take().err()).unwrap();
@@ -160,33 +160,26 @@ fn bad_row_spares_the_others_and_chance_zeros_are_no_rounding() {
 }
 
 #[test]
-fn encoding_is_not_guessed_where_that_would_garble_names() {
-    let error = |bytes: &[u8], encoding: Option<&str>| {
-        let options = Options {
-            encoding: encoding.map(str::to_owned),
-            ..Options::default()
-        };
-        from_bytes(bytes, &options).unwrap_err().to_string()
-    };
+fn legacy_encoding_must_be_named() {
     for (encoding, name) in [
         (encoding_rs::GBK, "李"),
-        (encoding_rs::BIG5, "陳大文"),
         (encoding_rs::SHIFT_JIS, "たなか"),
-        (encoding_rs::EUC_KR, "김민수"),
+        (encoding_rs::WINDOWS_1250, "Věra"),
         (encoding_rs::WINDOWS_1251, "Иван"),
-        (encoding_rs::WINDOWS_1250, "Jiří"),
-        (encoding_rs::WINDOWS_1250, "Michał"),
-        (encoding_rs::WINDOWS_1254, "Ayşe"),
+        (encoding_rs::WINDOWS_1252, "Muñoz"),
     ] {
-        let error = error(&encoding.encode(&format!("login,pwd\n{name},")).0, None);
+        let text = format!("login,pwd\n{name},");
+        let bytes = encoding.encode(&text).0;
+        let error = from_bytes(&bytes, &Options::default()).unwrap_err().to_string();
         assert!(
             error.starts_with("line 2 is not valid UTF-8") && error.contains("--encoding"),
             "{name}: {error}"
         );
+        let options = Options {
+            encoding: Some(encoding),
+            ..Options::default()
+        };
+        let item = from_bytes(&bytes, &options).unwrap().next().unwrap();
+        assert_eq!(account(item.record.unwrap()).account, named(name));
     }
-    assert!(error(b"login,pwd\nJos\xc3\xa9,\nJos\xe9,", None).starts_with("line 3 is not valid UTF-8"));
-    assert!(error("login,pwd\nJosé,".as_bytes(), Some("latin1")).contains("omit --encoding"));
-    assert!(error(b"login,pwd\n\xff,", Some("gbk")).starts_with("line 2 is not valid GBK"));
-    assert!(error(b"login,pwd", Some("klingon")).contains("is unknown"));
-    assert!(error(b"PK\x03\x04", None).contains("Excel workbook"));
 }

@@ -238,7 +238,9 @@ impl Tokens {
         }
         let (place, text) = if config.jwks_url.is_empty() {
             let place = config.jwks_file.display().to_string();
-            (place, file(&config.jwks_file, "jwks_file").await?.into())
+            let text = tim_config::text::decode(&file(&config.jwks_file, "jwks_file").await?);
+            let text = text.map_err(|error| format!("{place} (accounts.jwt.jwks_file): {error}"))?;
+            (place, text.into())
         } else {
             let got = self.outgoing.get(&config.jwks_url, KEYS_BYTES_MAX).await;
             let place = tim_config::shown_address(&config.jwks_url);

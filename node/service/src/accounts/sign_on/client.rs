@@ -119,8 +119,7 @@ impl Provider {
         let mut client = Client::new(ClientId::new(self.config.client_id.clone()));
         if let Some(secret) = secret {
             let secret = String::from_utf8_lossy(&secret);
-            let secret = secret.trim_start_matches('\u{feff}').trim();
-            client = client.set_client_secret(ClientSecret::new(secret.to_owned()));
+            client = client.set_client_secret(ClientSecret::new(secret.trim().to_owned()));
         }
         if metadata.needs_secret_in_body() {
             client = client.set_auth_type(AuthType::RequestBody);

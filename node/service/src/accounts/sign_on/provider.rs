@@ -63,7 +63,7 @@ impl Provider {
     pub(super) fn new(runtime: &Runtime, config: tim_config::Provider) -> Self {
         let file = &config.client_secret_file;
         let secret = (!file.as_os_str().is_empty())
-            .then(|| signing::watch(&runtime.health, &config.setting("client_secret_file"), file));
+            .then(|| signing::watch_text(&runtime.health, &config.setting("client_secret_file"), file));
         Self {
             key: sign_on::key(&[&config.tenant, &config.issuer, &config.client_id]),
             jwt: runtime.config.issuer_behind(&config).cloned(),

@@ -82,7 +82,7 @@ fn trial<T>(result: &Result<Result<T, ForeignError>, String>) -> Trial {
 impl ExternalDatabase {
     pub(super) fn new(config: &UserDatabase, health: Arc<HealthRegistry>) -> Self {
         let file = config.dsn_file.clone();
-        let read = |file: &std::path::Path| match std::fs::read_to_string(file) {
+        let read = |file: &std::path::Path| match tim_config::text::read(file) {
             Ok(text) => Ok(text.trim().to_owned()),
             Err(error) => Err(format!("{}: {error}", file.display())),
         };

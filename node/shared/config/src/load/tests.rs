@@ -130,5 +130,8 @@ fn advice_fits_the_kind_of_unreadable_file() {
         "{pasted}"
     );
     let encoding = merged(&[b"# Z\xfcrich\n"], &[]).unwrap_err();
-    assert!(encoding.ends_with("try: save the file as UTF-8"), "{encoding}");
+    assert!(
+        encoding.contains("line 1 is not valid UTF-8; save the file as UTF-8"),
+        "{encoding}"
+    );
 }

@@ -45,14 +45,17 @@ impl TlsFiles {
             return Ok(builder.with_no_client_auth());
         };
         let unusable = |error: &dyn std::error::Error| format!("client key {}: {error}", key_file.display());
-        let key = PrivateKeyDer::from_pem_file(key_file).map_err(|error| unusable(&error))?;
+        let pem = tim_config::text::read(key_file).map_err(|error| unusable(&error))?;
+        let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| unusable(&error))?;
         let config = builder.with_client_auth_cert(certificates(chain)?, key);
         Ok(config.map_err(|error| unusable(&error))?)
     }
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let read: Result<Vec<_>, _> = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
+    let pem =
+        tim_config::text::read(file).map_err(|error| format!("certificate {}: {error}", file.display()))?;
+    let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     match read {
         Ok(found) if found.is_empty() => Err(format!("{} contains no PEM certificate", file.display())),
         Ok(found) => Ok(found),

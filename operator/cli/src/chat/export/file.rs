@@ -3,11 +3,11 @@
 use super::record::{FORMAT, Header, Record, VERSION};
 use crate::failure::{Failure, Outcome};
 use std::fs::{File, OpenOptions};
-use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write as _};
+use std::io::{self, BufRead, BufWriter, Read, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use tim_catalogue::command_line;
-use tim_config::text::{UTF8_BOM, WideEncoding};
+use tim_config::text::{self, UTF8_BOM};
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
@@ -71,7 +71,7 @@ fn unwritable(path: &Path, error: &io::Error) -> Failure {
 pub(super) fn read(path: &Path, visit: impl FnMut(Record) -> Outcome<()>) -> Outcome<Header> {
     let invalid = |cause: String| invalid(path, &cause);
     let file = File::open(path).map_err(|error| invalid(error.to_string()))?;
-    read_from(BufReader::new(file), invalid, visit)
+    read_from(file, invalid, visit)
 }
 
 pub(super) fn invalid(path: &Path, cause: &str) -> Failure {
@@ -82,15 +82,11 @@ pub(super) fn invalid(path: &Path, cause: &str) -> Failure {
 }
 
 fn read_from(
-    mut input: impl BufRead,
+    input: impl Read,
     invalid: impl Fn(String) -> Failure,
     mut visit: impl FnMut(Record) -> Outcome<()>,
 ) -> Outcome<Header> {
-    let start = input.fill_buf().map_err(|error| invalid(error.to_string()))?;
-    if let Some(name) = WideEncoding::detect(start).map(WideEncoding::name) {
-        let remedy = format!("convert it with: iconv -f {name} -t UTF-8 FILE > NEW-FILE");
-        return Err(invalid(format!("it is encoded in {name}, not UTF-8")).remedy(remedy));
-    }
+    let input = text::Reader::new(input, None).map_err(|error| invalid(error.to_string()))?;
     let mut lines = Lines {
         input,
         line: Vec::new(),
@@ -156,8 +152,6 @@ impl<R: BufRead> Lines<R> {
             return serde_json::from_slice(text).map(Some).map_err(|error| {
                 if !text.ends_with(b"\n") && error.is_eof() {
                     format!("truncated in line {number}")
-                } else if str::from_utf8(text).is_err() {
-                    format!("line {number} is not valid UTF-8; save the file as UTF-8")
                 } else {
                     format!("line {number} is not a valid record ({error})")
                 }
@@ -235,9 +229,13 @@ mod tests {
             .chars()
             .map(|letter| letter as u8)
             .collect();
-        let encoded: [(Vec<u8>, _); 3] = [
-            (utf16(&marked, u16::to_le_bytes), "UTF-16LE"),
-            (utf16(example(), u16::to_be_bytes), "UTF-16BE"),
+        let wide: Vec<u8> = utf16(&marked, u16::to_le_bytes);
+        assert_eq!(records(&wide).unwrap(), records(example()).unwrap());
+        let encoded: [(Vec<u8>, _); 2] = [
+            (
+                utf16(example(), u16::to_be_bytes),
+                "UTF-16 without a byte order mark",
+            ),
             (latin1, "line 5 is not valid UTF-8"),
         ];
         for (bytes, cause) in encoded {

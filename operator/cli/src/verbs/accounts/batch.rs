@@ -2,9 +2,9 @@
 
 use serde::Deserialize;
 use serde_json::{Map, Value};
+use std::io::{self, BufRead as _, Read};
 use tim_client::wire::StoredPassword;
-use tim_config::text::{UTF8_BOM, WideEncoding};
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
+use tim_config::text::{self, UTF8_BOM};
 
 /// Maximum lines per batch. Each is one transaction on the node, which limits a call to 15 seconds.
 const LINES_MAX: usize = 500;
@@ -39,24 +39,20 @@ pub(super) struct Batch {
 }
 
 pub(super) struct Batches {
-    input: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
+    input: text::Reader<Box<dyn Read + Send>>,
     number: u64,
     /// A line that did not fit into the previous batch.
     left: Option<Vec<u8>>,
 }
 
 impl Batches {
-    pub(super) fn new(input: Box<dyn AsyncRead + Send + Unpin>) -> Self {
-        Self {
-            input: BufReader::new(input),
+    /// Like [`Self::next`], this blocks.
+    pub(super) fn new(input: Box<dyn Read + Send>) -> io::Result<Self> {
+        Ok(Self {
+            input: text::Reader::new(input, None)?,
             number: 0,
             left: None,
-        }
-    }
-
-    /// Detects input in UTF-16 or UTF-32, without consuming any.
-    pub(super) async fn wide_encoding(&mut self) -> std::io::Result<Option<WideEncoding>> {
-        Ok(WideEncoding::detect(self.input.fill_buf().await?))
+        })
     }
 
     /// Returns the number of lines read so far.
@@ -67,13 +63,13 @@ impl Batches {
     /// Returns the next batch, or `None` at the end of the input.
     ///
     /// # Errors
-    /// The input cannot be read.
-    pub(super) async fn next(&mut self) -> std::io::Result<Option<Batch>> {
+    /// The input cannot be read or decoded.
+    pub(super) fn next(&mut self) -> io::Result<Option<Batch>> {
         let mut batch = Batch::default();
         while batch.numbers.len() + batch.refused.len() < LINES_MAX {
             let line = match self.left.take() {
                 Some(line) => line,
-                None => match self.line().await? {
+                None => match self.line()? {
                     Some(line) => line,
                     None => break,
                 },
@@ -101,32 +97,17 @@ impl Batches {
     }
 
     /// Reads one line. An overlong line is truncated to just above the limit.
-    async fn line(&mut self) -> std::io::Result<Option<Vec<u8>>> {
+    fn line(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut line = Vec::new();
         let most = LINE_BYTES_MAX as u64 + 1;
-        if (&mut self.input).take(most).read_until(b'\n', &mut line).await? == 0 {
+        if (&mut self.input).take(most).read_until(b'\n', &mut line)? == 0 {
             return Ok(None);
         }
         self.number += 1;
         if !line.ends_with(b"\n") && line.len() > LINE_BYTES_MAX {
-            self.pass_over_line().await?;
+            self.input.skip_until(b'\n')?;
         }
         Ok(Some(line))
-    }
-
-    async fn pass_over_line(&mut self) -> std::io::Result<()> {
-        loop {
-            let part = self.input.fill_buf().await?;
-            let end = part.iter().position(|byte| *byte == b'\n');
-            let (passed, ended) = match end {
-                Some(place) => (place + 1, true),
-                None => (part.len(), part.is_empty()),
-            };
-            self.input.consume(passed);
-            if ended {
-                return Ok(());
-            }
-        }
     }
 }
 
@@ -134,9 +115,6 @@ impl Batches {
 fn check(line: &[u8]) -> Result<(), String> {
     if line.len() > LINE_BYTES_MAX {
         return Err(format!("longer than {LINE_BYTES_MAX} bytes"));
-    }
-    if std::str::from_utf8(line).is_err() {
-        return Err("not valid UTF-8; save the file as UTF-8".to_owned());
     }
     if !line.starts_with(b"{") {
         return Err(
@@ -166,17 +144,17 @@ fn check(line: &[u8]) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    async fn batches(text: String) -> Vec<Batch> {
-        let mut batches = Batches::new(Box::new(std::io::Cursor::new(text.into_bytes())));
+    fn batches(content: impl Into<Vec<u8>>) -> Vec<Batch> {
+        let mut batches = Batches::new(Box::new(io::Cursor::new(content.into()))).unwrap();
         let mut all = Vec::new();
-        while let Some(batch) = batches.next().await.unwrap() {
+        while let Some(batch) = batches.next().unwrap() {
             all.push(batch);
         }
         all
     }
 
-    #[tokio::test]
-    async fn invalid_lines_are_reported_and_others_are_sent() {
+    #[test]
+    fn invalid_lines_are_reported_and_others_are_sent() {
         let good = r#"{"name": "bob", "passwordHash": "-8617911111022407800"}"#;
         let long = format!(r#"{{"name": "{}"}}"#, "x".repeat(3 * LINE_BYTES_MAX));
         let lines = [
@@ -189,7 +167,7 @@ mod tests {
             r#"{"name": "bob", "passwordHash": "secret"}"#,
             good,
         ];
-        let all = batches(lines.join("\r\n")).await;
+        let all = batches(lines.join("\r\n"));
         assert_eq!(all.len(), 1);
         assert_eq!((all[0].lines, &all[0].numbers[..]), (7, &[1, 8][..]));
         assert_eq!(all[0].body, format!("{good}\n{good}\n").into_bytes());
@@ -218,33 +196,29 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn byte_order_marks_are_skipped_and_utf16_is_detected() {
+    #[test]
+    fn byte_order_marks_are_skipped_and_utf16_is_read() {
         let good = r#"{"name": "bob", "passwordHash": "-8617911111022407800"}"#;
         let text = format!("\u{feff}{good}\r\n\u{feff}{good}\r\n");
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert_eq!(
-            batches(text).await[0].body,
-            format!("{good}\n{good}\n").into_bytes()
-        );
-        let mut wide = Batches::new(Box::new(std::io::Cursor::new(utf16)));
-        assert_eq!(wide.wide_encoding().await.unwrap(), Some(WideEncoding::Utf16Le));
+        for content in [text.into_bytes(), utf16] {
+            assert_eq!(batches(content)[0].body, format!("{good}\n{good}\n").into_bytes());
+        }
     }
 
-    #[tokio::test]
-    async fn batches_are_bounded_in_lines_and_in_bytes() {
+    #[test]
+    fn batches_are_bounded_in_lines_and_in_bytes() {
         let line = |name: &str| format!(r#"{{"name": "{name}", "passwordHash": "-8617911111022407800"}}"#);
         let many: Vec<String> = (0..2 * LINES_MAX + 1)
             .map(|number| line(&number.to_string()))
             .collect();
         let sizes: Vec<usize> = batches(many.join("\n"))
-            .await
             .iter()
             .map(|one| one.numbers.len())
             .collect();
         assert_eq!(sizes, [LINES_MAX, LINES_MAX, 1]);
         let large: Vec<String> = (0..3).map(|_| line(&"x".repeat(40_000))).collect();
-        let all = batches(large.join("\n")).await;
+        let all = batches(large.join("\n"));
         let numbers: Vec<_> = all.iter().map(|one| one.numbers.clone()).collect();
         assert_eq!(numbers, [vec![1, 2], vec![3]]);
         assert!(all.iter().all(|one| one.body.len() <= BYTES_MAX + LINES_MAX));

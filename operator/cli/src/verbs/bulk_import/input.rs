@@ -5,9 +5,9 @@ use crate::arguments::BulkImportArguments;
 use crate::failure::{Failure, Outcome, chain};
 use crate::terminal::{Terminal, sanitize};
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::io::{self, BufRead, Read};
 use std::path::{Path, PathBuf};
-use tim_config::text::WideEncoding;
+use tim_config::text::{self, Encoding};
 use tim_import_format::{Item, Lines};
 use tim_import_tables as tables;
 use tim_import_upstream::{self as upstream, IdRule, Question};
@@ -15,7 +15,6 @@ use tokio::sync::{mpsc, oneshot};
 
 /// The bytes that show a file's format.
 const HEAD_BYTES: u64 = 4_096;
-const BUFFER_BYTES: usize = 256 << 10;
 /// Records of upstream tim that wait to be spooled.
 const QUEUED_MAX: usize = 1_024;
 
@@ -24,9 +23,9 @@ pub(super) type Items = Box<dyn Iterator<Item = io::Result<Item>> + Send>;
 
 #[derive(Debug, Clone)]
 enum Origin {
-    Lines(PathBuf),
+    Lines(PathBuf, Option<&'static Encoding>),
     /// JSON Lines from standard input, or from a file that is not regular.
-    Pipe(Option<PathBuf>),
+    Pipe(Option<PathBuf>, Option<&'static Encoding>),
     Table(PathBuf, tables::Options),
     Tim(upstream::Options),
 }
@@ -46,26 +45,29 @@ fn unusable(path: &Path, cause: impl std::fmt::Display) -> Failure {
     Failure::usage(format!("{}: {cause}", path.display()))
 }
 
-fn head(input: &mut impl Read) -> io::Result<Vec<u8>> {
+/// Adds `--encoding` to the remedies of text that cannot be decoded.
+fn with_remedy(error: io::Error) -> io::Error {
+    if !text::is_undecodable(&error) {
+        return error;
+    }
+    io::Error::new(error.kind(), format!("{error}, {}", tables::ENCODING_REMEDY))
+}
+
+fn lines(input: impl Read + Send + 'static, encoding: Option<&'static Encoding>) -> io::Result<Items> {
+    let lines = Lines::new(Box::new(text::Reader::new(input, encoding)?));
+    Ok(Box::new(lines.map(|item| item.map_err(with_remedy))))
+}
+
+/// Returns the start of a file's text.
+fn head(path: &Path, encoding: Option<&'static Encoding>) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    input.take(HEAD_BYTES).read_to_end(&mut head)?;
+    let reader = text::Reader::new(File::open(path)?, encoding)?;
+    reader.take(HEAD_BYTES).read_to_end(&mut head)?;
     Ok(head)
 }
 
-fn lines(mut input: Box<dyn Read + Send>) -> io::Result<Items> {
-    let head = head(&mut input)?;
-    if let Some(name) = WideEncoding::detect(&head).map(WideEncoding::name) {
-        let cause = format!(
-            "it is encoded in {name}, but JSON Lines must be UTF-8; convert it with iconv -f {name} -t UTF-8"
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidData, cause));
-    }
-    let whole = BufReader::with_capacity(BUFFER_BYTES, Cursor::new(head).chain(input));
-    Ok(Box::new(Lines::new(Box::new(whole))))
-}
-
-fn count_lines(path: &Path) -> io::Result<u64> {
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, File::open(path)?);
+fn count_lines(path: &Path, encoding: Option<&'static Encoding>) -> io::Result<u64> {
+    let mut input = text::Reader::new(File::open(path)?, encoding)?;
     let mut count = 0;
     while input.skip_until(b'\n')? > 0 {
         count += 1;
@@ -73,22 +75,40 @@ fn count_lines(path: &Path) -> io::Result<u64> {
     Ok(count)
 }
 
-/// Returns whether a file holds records, in whatever encoding, or nothing.
+/// Returns whether a file is UTF-8 that `named` would read as other text. One `--encoding` applies to all
+/// files of an import, and most legacy encodings accept any bytes.
+fn would_garble(path: &Path, named: &'static Encoding) -> io::Result<bool> {
+    let mut plain = text::Reader::new(File::open(path)?, None)?;
+    if plain.encoding() == text::Reader::new(File::open(path)?, Some(named))?.encoding() {
+        return Ok(false);
+    }
+    let mut is_ascii = true;
+    loop {
+        let length = match plain.fill_buf() {
+            Ok([]) => return Ok(!is_ascii),
+            Ok(chunk) => {
+                is_ascii &= chunk.is_ascii();
+                chunk.len()
+            }
+            Err(error) if text::is_undecodable(&error) => return Ok(false),
+            Err(error) => return Err(error),
+        };
+        plain.consume(length);
+    }
+}
+
+/// Returns whether a file holds records, or nothing.
 fn is_json_lines(path: &Path, head: &[u8]) -> bool {
-    let ascii: Vec<u8> = head
-        .iter()
-        .copied()
-        .filter(|byte| (1..0x80).contains(byte))
-        .collect();
     // A damaged first line must not turn the file into CSV.
-    let is_damaged = path.extension().is_some_and(|ending| ending == "jsonl") && !ascii.starts_with(b"{");
-    head.is_empty() || is_damaged || tables::is_json_lines(head) || tables::is_json_lines(&ascii)
+    let is_damaged = path.extension().is_some_and(|ending| ending == "jsonl") && !head.starts_with(b"{");
+    head.is_empty() || is_damaged || tables::is_json_lines(head)
 }
 
 impl Input {
     /// Detects a file's format, and reads it once. Also returns the warnings about it.
     fn of_file(path: &Path, options: &tables::Options) -> Outcome<(Self, Vec<String>)> {
-        let unreadable = |error: io::Error| unusable(path, error);
+        let unreadable = |error: io::Error| unusable(path, with_remedy(error));
+        let encoding = options.encoding;
         let is_standard = path == Path::new("-");
         let mut input = Self {
             name: if is_standard {
@@ -99,7 +119,7 @@ impl Input {
             directory: PathBuf::from("."),
             records: None,
             id_rule: None,
-            origin: Origin::Pipe((!is_standard).then(|| path.to_owned())),
+            origin: Origin::Pipe((!is_standard).then(|| path.to_owned()), encoding),
         };
         if is_standard {
             return Ok((input, Vec::new()));
@@ -109,15 +129,22 @@ impl Input {
             found if !found.is_file() => return Ok((input, Vec::new())),
             _ => input.directory.extend(path.parent()),
         }
-        let start = File::open(path).and_then(|mut file| head(&mut file));
-        if is_json_lines(path, &start.map_err(unreadable)?) {
-            input.origin = Origin::Lines(path.to_owned());
+        if let Some(named) = encoding
+            && would_garble(path, named).map_err(unreadable)?
+        {
+            let name = named.name();
+            let cause =
+                format!("the file is valid UTF-8, which {name} would garble; omit --encoding for this file");
+            return Err(unusable(path, cause));
+        }
+        if is_json_lines(path, &head(path, encoding).map_err(unreadable)?) {
+            input.origin = Origin::Lines(path.to_owned(), encoding);
             let first = input
                 .origin
                 .read(None)
                 .and_then(|mut items| items.next().transpose());
-            first.map_err(unreadable)?;
-            input.records = Some(count_lines(path).map_err(unreadable)?);
+            first.map_err(|error| unusable(path, error))?;
+            input.records = Some(count_lines(path, encoding).map_err(unreadable)?);
             return Ok((input, Vec::new()));
         }
         let table = tables::open(path, options).map_err(|error| unusable(path, chain(&error)))?;
@@ -166,8 +193,10 @@ impl Origin {
     /// Must run on a blocking thread of the runtime.
     fn read(&self, cluster: Option<mpsc::Sender<Question>>) -> io::Result<Items> {
         match self {
-            Self::Lines(path) | Self::Pipe(Some(path)) => lines(Box::new(File::open(path)?)),
-            Self::Pipe(None) => lines(Box::new(io::stdin())),
+            Self::Lines(path, encoding) | Self::Pipe(Some(path), encoding) => {
+                lines(File::open(path)?, *encoding)
+            }
+            Self::Pipe(None, encoding) => lines(io::stdin(), *encoding),
             Self::Table(path, options) => {
                 let table = tables::open(path, options).map_err(|error| io::Error::other(chain(&error)))?;
                 Ok(Box::new(table.map(Ok::<Item, io::Error>)))
@@ -209,7 +238,7 @@ pub(super) async fn open_all(terminal: &Terminal, arguments: &BulkImportArgument
         domain: arguments.domain.first().cloned(),
         date_order: arguments.date_order,
         time_zone: arguments.time_zone.clone(),
-        encoding: arguments.encoding.clone(),
+        encoding: arguments.encoding,
     };
     if arguments.tim_config.is_none() && arguments.domain.len() > 1 {
         let failure = Failure::usage("tables take one --domain");
@@ -234,7 +263,6 @@ pub(super) async fn open_all(terminal: &Terminal, arguments: &BulkImportArgument
         ),
         ("--date-order", options.date_order.is_some()),
         ("--time-zone", options.time_zone.is_some()),
-        ("--encoding", options.encoding.is_some()),
     ];
     let given = for_tables.into_iter().find(|(_, is_given)| *is_given);
     if let Some((option, _)) = given.filter(|_| !inputs.iter().any(Input::is_table)) {
@@ -276,11 +304,41 @@ mod tests {
             .unwrap(),
         ];
         assert_eq!(inputs.each_ref().map(Input::is_table), [false, true, true]);
-        let wide: Vec<u8> = format!("\u{feff}{read}\r\n")
-            .encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect();
-        let failure = open("wide.jsonl", &wide).unwrap_err();
-        assert!(failure.to_string().contains("iconv -f UTF-16LE"), "{failure}");
+    }
+
+    #[test]
+    fn records_and_tables_accept_the_same_encodings() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |content: &[u8], label: Option<&str>| {
+            std::fs::write(&file, content).unwrap();
+            let options = tables::Options {
+                encoding: label.map(|label| text::encoding(label).unwrap()),
+                ..tables::Options::default()
+            };
+            let (input, _) = Input::of_file(file.path(), &options).map_err(|failure| failure.to_string())?;
+            let item = input.origin.read(None).unwrap().next().unwrap().unwrap();
+            Ok::<_, String>(String::from_utf8(item.record.unwrap().to_line()).unwrap())
+        };
+        for content in [
+            "username,password_hash\r\nVěra,\r\n",
+            "\r\n{\"type\":\"account\",\"account\":{\"name\":\"Věra\"}}\r\n",
+        ] {
+            let expected = read(content.as_bytes(), None).unwrap();
+            assert!(expected.contains("Věra"), "{expected}");
+            let marked = format!("\u{feff}{content}");
+            let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let legacy = text::encoding("windows-1250").unwrap().encode(content).0;
+            assert_eq!(read(&wide, None).unwrap(), expected);
+            assert_eq!(read(&legacy, Some("windows-1250")).unwrap(), expected);
+            assert_eq!(read(marked.as_bytes(), Some("windows-1250")).unwrap(), expected);
+
+            let error = read(&legacy, None).unwrap_err();
+            assert!(
+                error.contains("line 2 is not valid UTF-8") && error.contains("--encoding"),
+                "{error}"
+            );
+            let error = read(content.as_bytes(), Some("windows-1250")).unwrap_err();
+            assert!(error.contains("omit --encoding"), "{error}");
+        }
     }
 }

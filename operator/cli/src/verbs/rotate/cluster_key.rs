@@ -94,13 +94,13 @@ impl Rotation {
         root_file: &Path,
         (name, yes): (&str, bool),
     ) -> Outcome<Self> {
-        let old = tim_config::text::decode(old.to_vec()).map_err(|error| unreadable(name, error))?;
+        let old = tim_config::text::decode(old).map_err(|error| unreadable(name, error))?;
         let old = KeyFile::parse(&old).map_err(|error| key_failure(name, error))?;
         let root_name = root_file.display().to_string();
         let stored = read_optional(root_file).map_err(|error| unreadable(&root_name, error.source))?;
         let is_new = stored.is_none();
         let root_text = match stored {
-            Some(bytes) => tim_config::text::decode(bytes).map_err(|error| unreadable(&root_name, error))?,
+            Some(bytes) => tim_config::text::decode(&bytes).map_err(|error| unreadable(&root_name, error))?,
             None if old.is_rotated() => {
                 return Err(refused(format!("{root_name} does not exist")).remedy(SAME_ROOT_KEY));
             }
