@@ -5,41 +5,22 @@ use crate::identifier::{is_digits, is_scientific};
 use crate::options::DateOrder;
 use jiff::Timestamp;
 use jiff::civil::{self, Date, DateTime};
+use jiff::fmt::rfc2822;
+use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::{Offset, TimeZone};
 use tim_import_format::Time;
 
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
-const WEEKDAYS: [&str; 7] = [
-    "monday",
-    "tuesday",
-    "wednesday",
-    "thursday",
-    "friday",
-    "saturday",
-    "sunday",
-];
-/// The zones of RFC 2822, with their offsets in hours. CST is missing, because it is also China's.
-const ABBREVIATIONS: [(&str, i8); 7] = [
-    ("est", -5),
-    ("edt", -4),
-    ("cdt", -5),
-    ("mst", -7),
-    ("mdt", -6),
-    ("pst", -8),
-    ("pdt", -7),
+/// The formats of a date, after its three parts have been joined with hyphens.
+const YEAR_FIRST: [&str; 3] = ["%Y-%m-%d", "%Y-%b-%d", "%Y-%B-%d"];
+const MONTH_BY_NAME: [&str; 4] = ["%d-%b-%Y", "%d-%B-%Y", "%b-%d-%Y", "%B-%d-%Y"];
+/// A format precedes those that match its start.
+const CLOCKS: [&str; 6] = [
+    "%I:%M:%S%.f %p",
+    "%I:%M %p",
+    "%p %I:%M:%S%.f",
+    "%p %I:%M",
+    "%H:%M:%S%.f",
+    "%H:%M",
 ];
 /// The years 1980 to 2099 in Unix seconds. A number is within them in at most one unit.
 const UNIX_SECONDS: std::ops::Range<i128> = 315_532_800..4_102_444_800;
@@ -101,12 +82,51 @@ impl Dates {
         if let (Ok(civil), false) = (text.parse(), text.contains('[')) {
             return local(&self.zone, civil);
         }
-        let parts = Parts::split(text).ok_or(UNKNOWN)?;
-        let civil = parts.date(self.order)?.to_datetime(parts.time().ok_or(UNKNOWN)?);
-        match (&parts.zone, &parts.abbreviation) {
-            (Some(zone), _) => local(zone, civil),
-            (None, Some(abbreviation)) => self.abbreviated(abbreviation, civil),
-            (None, None) => local(&self.zone, civil),
+        self.written(text)
+    }
+
+    /// Reads a date that is not in ISO 8601, with an optional time and zone.
+    fn written(&self, text: &str) -> Result<Timestamp, Refusal> {
+        // JavaScript appends the zone's name in brackets, and Go its monotonic clock.
+        let end = text.find(" (").or(text.find(" m=")).unwrap_or(text.len());
+        let text = text[..end]
+            .to_lowercase()
+            .replace(['[', ']', '\u{a0}', '\u{202f}'], " ")
+            .replace("a.m.", "am")
+            .replace("p.m.", "pm")
+            .replace("上午", "am")
+            .replace("下午", "pm");
+        let Some(colon) = text.find(':') else {
+            return local(&self.zone, date(&text, self.order)?.into());
+        };
+        let day = text[..colon].trim_end_matches(|mark: char| mark.is_ascii_digit());
+        // After a sign, the colon is an offset's.
+        if day.ends_with(['+', '-']) {
+            return Err(UNKNOWN);
+        }
+        let day = ["am", "pm"]
+            .iter()
+            .find_map(|half| day.trim_end().strip_suffix(half))
+            .unwrap_or(day);
+        let rest = text[day.len()..].replace(", ", " ").replace(',', ".");
+        let (time, rest) = clock(&rest).ok_or(UNKNOWN)?;
+        let mut words: Vec<&str> = rest.split_whitespace().collect();
+        // C's ctime and date(1) write the year last.
+        let year = words.pop_if(|word| is_digits(word)).unwrap_or_default();
+        let civil = date(&format!("{day} {year}"), self.order)?.to_datetime(time);
+        let is_name = |word: &str| word.bytes().all(|byte| byte.is_ascii_alphabetic());
+        match words[..] {
+            [] => local(&self.zone, civil),
+            ["am" | "pm", ..] | [_, "am" | "pm"] => Err(UNKNOWN),
+            [word] if is_name(word) && !lists("z ut utc gmt", word) => self.abbreviated(word, civil),
+            [word] => local(&zone(word).ok_or(UNKNOWN)?, civil),
+            // In `+0800 CST` and `UTC +08:00`, the offset counts.
+            [offset, name] | [name, offset]
+                if offset.contains(['+', '-']) && (is_name(name) || name.contains('/')) =>
+            {
+                local(&zone(offset).ok_or(UNKNOWN)?, civil)
+            }
+            _ => Err(UNKNOWN),
         }
     }
 
@@ -122,10 +142,13 @@ impl Dates {
         if let Some(timestamp) = candidates.find(matches) {
             return Ok(timestamp);
         }
-        let known = ABBREVIATIONS.iter().find(|(name, _)| *name == abbreviation);
-        let (_, hours) =
-            known.ok_or("has an ambiguous zone abbreviation; name that zone with --time-zone")?;
-        local(&TimeZone::fixed(jiff::tz::offset(*hours)), civil)
+        // RFC 2822 defines the zones of the USA, and reads any other as UTC. CST is also China's.
+        match rfc2822::parse(&format!("1 Jan 2000 00:00 {abbreviation}")) {
+            Ok(known) if !known.offset().is_zero() && abbreviation != "cst" => {
+                local(known.time_zone(), civil)
+            }
+            _ => Err("has an ambiguous zone abbreviation; name that zone with --time-zone"),
+        }
     }
 }
 
@@ -188,137 +211,71 @@ pub(crate) fn evident_order(text: &str) -> Option<DateOrder> {
     }
 }
 
-/// The parts of a date that is not in ISO 8601.
-#[derive(Default)]
-struct Parts {
-    numbers: Vec<String>,
-    /// A month that is given by name.
-    month: Option<i8>,
-    is_dotted: bool,
-    clock: Option<String>,
-    is_afternoon: Option<bool>,
-    zone: Option<TimeZone>,
-    abbreviation: Option<String>,
+/// Reads a date in lower case, whatever separates its three parts.
+fn date(text: &str, order: Option<DateOrder>) -> Result<Date, Refusal> {
+    let is_weekday = |word: &str| {
+        ["%a", "%A"]
+            .iter()
+            .any(|format| BrokenDownTime::parse(format, word).is_ok())
+    };
+    let parts: Vec<&str> = text
+        .split(|mark: char| mark.is_whitespace() || "/.-,年月日".contains(mark))
+        .filter(|part| !part.is_empty() && !lists("at of", part) && !is_weekday(part))
+        .map(without_suffix)
+        .collect();
+    let [first, second, third] = parts[..] else {
+        return Err(UNKNOWN);
+    };
+    let parse = |formats: &[&str], third: &str| {
+        let joined = format!("{first}-{second}-{third}");
+        let date = formats
+            .iter()
+            .find_map(|format| Date::strptime(format, &joined).ok());
+        date.ok_or(UNKNOWN)
+    };
+    if first.len() == 4 && is_digits(first) {
+        return parse(&YEAR_FIRST, third);
+    }
+    // `%Y` also accepts fewer digits, and `%y` reads 69 as 1969.
+    let year = match third.len() {
+        4 => third.to_owned(),
+        2 if third < "70" => format!("20{third}"),
+        2 => format!("19{third}"),
+        _ => return Err(UNKNOWN),
+    };
+    if !is_digits(first) || !is_digits(second) {
+        return parse(&MONTH_BY_NAME, &year);
+    }
+    let is_evident = text.contains('.') || (third.len() == 4 && small(first) == small(second));
+    match order.or(is_evident.then_some(DateOrder::DayFirst)) {
+        Some(DateOrder::DayFirst) => parse(&["%d-%m-%Y"], &year),
+        Some(DateOrder::MonthFirst) => parse(&["%m-%d-%Y"], &year),
+        None => Err(
+            "is ambiguous, and no date in its column shows the order of day and month; pass --date-order \
+             day-first or month-first",
+        ),
+    }
 }
 
-impl Parts {
-    fn split(text: &str) -> Option<Self> {
-        // JavaScript appends the zone's name in brackets, and Go its monotonic clock.
-        let text = text.split(" (").next()?.split(" m=").next()?.to_lowercase();
-        let text = text
-            .replace(['年', '月'], "-")
-            .replace(['日', '[', ']'], " ")
-            .replace(", ", " ");
-        let text = text
-            .replace("上午", " am ")
-            .replace("下午", " pm ")
-            .replace("a.m.", "am")
-            .replace("p.m.", "pm");
-        let mut parts = Self::default();
-        for word in text.split_whitespace() {
-            if !word.contains(':') || !word.starts_with(|mark: char| mark.is_ascii_digit()) {
-                parts.add(word)?;
-                continue;
-            }
-            let (date, time) = word
-                .split_once('t')
-                .filter(|(date, _)| !date.contains(':'))
-                .unwrap_or(("", word));
-            let rest = time.trim_start_matches(|mark: char| mark.is_ascii_digit() || ":.,".contains(mark));
-            if parts
-                .clock
-                .replace(time[..time.len() - rest.len()].to_owned())
-                .is_some()
-            {
-                return None;
-            }
-            parts.add(date)?;
-            parts.add(rest)?;
-        }
-        Some(parts)
-    }
+/// Shortens `25th`, `Sept`, and a day with the `T` that precedes a time.
+fn without_suffix(part: &str) -> &str {
+    let number = ["st", "nd", "rd", "th", "t"]
+        .iter()
+        .find_map(|suffix| part.strip_suffix(suffix));
+    number
+        .filter(|rest| is_digits(rest) || *rest == "sep")
+        .unwrap_or(part)
+}
 
-    fn add(&mut self, word: &str) -> Option<()> {
-        let is_abbreviated = |name: &&str, word: &str| word.len() >= 3 && name.starts_with(word);
-        let starts_with_letter = word.starts_with(|mark: char| mark.is_ascii_alphabetic());
-        let is_zone = lists("z ut", word)
-            || ["+", "-", "utc", "gmt"]
-                .iter()
-                .any(|prefix| word.starts_with(prefix))
-            || (starts_with_letter
-                && word.contains('/')
-                && !word.contains(|mark: char| mark.is_ascii_digit()));
-        if lists("at of -", word) || WEEKDAYS.iter().any(|name| is_abbreviated(name, word)) {
-            return Some(());
+/// Reads the time at the start of a text, and also returns the rest.
+fn clock(text: &str) -> Option<(civil::Time, &str)> {
+    CLOCKS.iter().find_map(|format| {
+        let (parsed, length) = BrokenDownTime::parse_prefix(format, text).ok()?;
+        let rest = &text[length..];
+        // The start of America/Lima is no AM.
+        if format.ends_with("%p") && rest.starts_with(char::is_alphabetic) {
+            return None;
         }
-        if lists("am pm", word) {
-            self.is_afternoon = Some(word == "pm");
-        } else if is_zone {
-            // In `+0000 UTC` and `UTC +08:00`, the offset counts.
-            if self.zone.is_none() || word.contains(['+', '-']) {
-                self.zone = Some(zone(word)?);
-            }
-        } else {
-            self.is_dotted |= word.contains('.');
-            for piece in word.split(['/', '.', '-', ',']).filter(|piece| !piece.is_empty()) {
-                let number = ["st", "nd", "rd", "th"]
-                    .iter()
-                    .find_map(|end| piece.strip_suffix(end))
-                    .unwrap_or(piece);
-                let month = (1..).zip(MONTHS).find(|(_, name)| is_abbreviated(name, piece));
-                match month {
-                    _ if is_digits(number) => self.numbers.push(number.to_owned()),
-                    Some((month, _)) if self.month.is_none() => self.month = Some(month),
-                    None if self.clock.is_some() && self.abbreviation.is_none() => {
-                        self.abbreviation = Some(piece.to_owned())
-                    }
-                    _ => return None,
-                }
-            }
-        }
-        Some(())
-    }
-
-    fn date(&self, order: Option<DateOrder>) -> Result<Date, Refusal> {
-        let numbers: Vec<&str> = self.numbers.iter().map(String::as_str).collect();
-        let (year, month, day) = match (self.month, &numbers[..]) {
-            (Some(month), &[year, day]) if year.len() == 4 => (year, Some(month), small(day)),
-            (Some(month), &[day, year]) => (year, Some(month), small(day)),
-            (None, &[year, month, day]) if year.len() == 4 => (year, small(month), small(day)),
-            (None, &[first, second, year]) => {
-                let is_evident = self.is_dotted || (year.len() == 4 && small(first) == small(second));
-                match order.or(is_evident.then_some(DateOrder::DayFirst)) {
-                    Some(DateOrder::DayFirst) => (year, small(second), small(first)),
-                    Some(DateOrder::MonthFirst) => (year, small(first), small(second)),
-                    None => {
-                        return Err(
-                            "is ambiguous, and no date in its column shows the order of day and month; pass \
-                                    --date-order day-first or month-first",
-                        );
-                    }
-                }
-            }
-            _ => return Err(UNKNOWN),
-        };
-        let year = match (year.len(), year.parse::<i16>()) {
-            (4, Ok(year)) => year,
-            (2, Ok(year @ 70..)) => 1900 + year,
-            (2, Ok(year)) => 2000 + year,
-            _ => return Err(UNKNOWN),
-        };
-        Date::new(year, month.ok_or(UNKNOWN)?, day.ok_or(UNKNOWN)?).map_err(|_| UNKNOWN)
-    }
-
-    fn time(&self) -> Option<civil::Time> {
-        let Some(clock) = &self.clock else {
-            return self.is_afternoon.is_none().then_some(civil::Time::midnight());
-        };
-        let (hour, rest) = clock.split_once(':')?;
-        let hour = match (small(hour)?, self.is_afternoon) {
-            (hour @ 1..=12, Some(is_afternoon)) => hour % 12 + 12 * i8::from(is_afternoon),
-            (hour, None) => hour,
-            _ => return None,
-        };
-        format!("{hour:02}:{rest}").parse().ok()
-    }
+        Some((parsed.to_time().ok()?, rest))
+    })
 }
