@@ -1,6 +1,6 @@
 //! Tables in the style of `kubectl`: upper-case headings, two spaces between columns, no borders.
 
-use crate::terminal::{Colour, Painted, width};
+use crate::terminal::{Colour, Painted, plain, width};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Align {
@@ -104,17 +104,19 @@ fn folded(text: &str, columns: usize) -> Vec<String> {
     lines.iter().map(|line| cut(line, columns)).collect()
 }
 
-fn plain(text: &str) -> String {
-    let is_shown = |character: &char| width(&character.to_string()) == 1;
-    text.chars().filter(is_shown).collect()
-}
-
 /// Truncates the text to `columns`, with an ellipsis.
 pub fn cut(text: &str, columns: usize) -> String {
     if width(text) <= columns {
         return text.to_owned();
     }
-    let mut shown: String = plain(text).chars().take(columns.saturating_sub(1)).collect();
+    let mut shown = String::new();
+    for character in plain(text).chars() {
+        shown.push(character);
+        if width(&shown) >= columns {
+            shown.pop();
+            break;
+        }
+    }
     shown.push('…');
     shown
 }
@@ -183,6 +185,16 @@ mod tests {
         let mut table = Table::new(&[("STATE", Align::Left), ("X", Align::Left)]);
         table.row([Painted::new("ok", Colour::Good).to_string(), "1".into()]);
         assert_eq!(width(&table.lines()[1]), "ok     1".len());
+    }
+
+    #[test]
+    fn wide_and_combining_characters_count_by_their_columns() {
+        let mut table = Table::new(&[("NAME", Align::Left), ("X", Align::Left)]);
+        table.row(["李小龙".to_owned(), "1".into()]);
+        table.row(["Zoe\u{308}".to_owned(), "2".into()]);
+        assert_eq!(table.lines()[1..], ["李小龙  1", "Zoe\u{308}     2"]);
+        assert_eq!(cut("李小龙", 5), "李小…");
+        assert_eq!(cut("李小龙", 4), "李…");
     }
 
     #[test]

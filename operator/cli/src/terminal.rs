@@ -11,7 +11,7 @@ mod others;
 mod paint;
 
 pub use others::sanitize;
-pub use paint::{Colour, Painted, width};
+pub use paint::{Colour, Painted, plain, width};
 
 use std::io::{self, IsTerminal, Write};
 

@@ -2,6 +2,7 @@
 //! one place decides whether they become escape codes.
 
 use std::fmt;
+use unicode_width::UnicodeWidthStr;
 
 /// The meaning of a piece of text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +78,12 @@ pub(super) fn render(text: &str, coloured: bool) -> String {
 
 /// Returns the text's width in columns, ignoring the marks.
 pub fn width(text: &str) -> usize {
-    text.chars().filter(|character| !is_mark(*character)).count()
+    text.split(is_mark).map(UnicodeWidthStr::width).sum()
+}
+
+/// Returns the text without the marks.
+pub fn plain(text: &str) -> String {
+    text.replace(is_mark, "")
 }
 
 /// Returns whether this is a control character other than a line break or tab, which the CLI's own output
