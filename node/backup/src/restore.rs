@@ -14,7 +14,7 @@ use object_store::buffered::BufWriter;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_backup_format::{Error, Manifest, Record, Skipped, hex};
+use tim_backup_format::{Error, Manifest, Record, Skipped};
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::MessageKey;
@@ -231,7 +231,7 @@ impl Target {
     /// Checks that the cluster is configured for this backup.
     fn settings(&self, place: &Place, manifest: &Manifest) -> Result<Settings, Report> {
         let refused = |reason: &str, remedy: &str| Err(incompatible(place, reason).with_remedy(remedy));
-        let rule = hex(migration::account_rule_check(self.databases.store()));
+        let rule = hex::encode(migration::account_rule_check(self.databases.store()));
         if manifest
             .account_rule
             .as_ref()

@@ -8,7 +8,7 @@ use crate::pool::Pool;
 use crate::segments::{self, Reader, to_batch};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_backup_format::{Catalogue, Cipher, Error, Index, Manifest, ManifestFile, Record, hex};
+use tim_backup_format::{Catalogue, Cipher, Error, Index, Manifest, ManifestFile, Record};
 use tim_catalogue::{Report, storage};
 use tim_core::feature::FeatureLevel;
 use tim_store::Store;
@@ -83,7 +83,7 @@ fn check_keys(place: &Place, manifest: &Manifest, store: &Store) -> Result<(), R
             format!("{place} needs {reason}"),
         ))
     };
-    if manifest.key_check != hex(migration::storage_key_check(store)) {
+    if manifest.key_check != hex::encode(migration::storage_key_check(store)) {
         let key = manifest.newest_key();
         let cluster = &manifest.cluster;
         return refused(format!(

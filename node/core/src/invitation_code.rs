@@ -56,11 +56,7 @@ impl CodeHash {
 
     /// Returns the name under which administrators list and revoke the code. It admits no account.
     pub fn id(&self) -> String {
-        let digits: Vec<String> = self.0[..ID_BYTES]
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
-        digits.concat()
+        hex::encode(&self.0[..ID_BYTES])
     }
 }
 

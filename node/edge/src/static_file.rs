@@ -63,8 +63,7 @@ impl StaticFile {
 }
 
 pub(crate) fn digest(content: &[u8]) -> String {
-    let digest = Sha256::digest(content);
-    digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(content)[..16])
 }
 
 /// Returns `None` unless the result is smaller.

@@ -282,5 +282,5 @@ impl Outbox {
 
 /// Returns an event's ID as consumers show it.
 pub(crate) fn event_id(event: &Event) -> String {
-    event.id.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(event.id)
 }

@@ -74,10 +74,7 @@ pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
 /// Returns a hash that identifies the effective configuration.
 pub(super) fn config_hash(config: &NodeConfig) -> String {
     let text = toml::to_string(config).unwrap_or_default();
-    Sha256::digest(text.as_bytes())
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(Sha256::digest(text.as_bytes()))
 }
 
 /// Returns the telemetry settings of a node with this configuration.

@@ -236,14 +236,7 @@ fn listener_in_revision(listener: &Listener) -> serde_json::Value {
 /// Returns a short, deterministic hash of a value's JSON.
 pub fn hash(value: &impl Serialize) -> String {
     let text = serde_json::to_vec(value).unwrap_or_default();
-    let digest = Sha256::digest(&text);
-    digest
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect::<String>()
-        .chars()
-        .take(HASH_DIGITS)
-        .collect()
+    hex::encode(&Sha256::digest(&text)[..HASH_DIGITS / 2])
 }
 
 /// Returns the labels that select a cluster's nodes.

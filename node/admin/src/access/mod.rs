@@ -132,10 +132,7 @@ pub fn new_token(name: &str, role: Role) -> NewToken {
     let random: [u8; TOKEN_BYTES] = random::bytes();
     let text = URL_SAFE_NO_PAD.encode(random);
     let token = format!("{ADMIN_TOKEN_PREFIX}{text}");
-    let hash: String = Sha256::digest(token.as_bytes())
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hash = hex::encode(Sha256::digest(token.as_bytes()));
     let role = role.as_str();
     NewToken {
         lines: format!("[[tokens]]\nname = \"{name}\"\nrole = \"{role}\"\nsha256 = \"{hash}\"\n"),
@@ -151,23 +148,13 @@ pub fn is_random(token: &str) -> bool {
     random.is_some_and(|random| random.len() == TOKEN_BYTES)
 }
 
-/// Decodes a hexadecimal SHA-256 hash.
-fn digest(hexadecimal: &str) -> Option<[u8; 32]> {
-    let mut digest = [0; 32];
-    let pairs = hexadecimal.as_bytes().chunks_exact(2);
-    for (byte, pair) in digest.iter_mut().zip(pairs) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(digest)
-}
-
 impl Credentials {
     pub fn of(lists: [&Administrators; 2], problem: Option<Report>) -> Self {
         let tokens = lists.iter().flat_map(|list| &list.tokens).filter_map(|token| {
             Some(Token {
                 name: token.name.clone(),
                 role: token.role,
-                sha256: digest(&token.sha256)?,
+                sha256: hex::FromHex::from_hex(&token.sha256).ok()?,
                 tenant: token.tenant.as_deref().map(Tenant::new),
             })
         });

@@ -41,7 +41,7 @@ pub(super) struct LinkedIdentity {
 impl From<&Identity> for LinkedIdentity {
     fn from(identity: &Identity) -> Self {
         Self {
-            id: identity.key().iter().map(|byte| format!("{byte:02x}")).collect(),
+            id: hex::encode(identity.key()),
             issuer: identity.issuer.clone(),
             claim: identity.claim.clone(),
             subject: identity.subject.clone(),

@@ -30,12 +30,6 @@ pub enum Error {
     Format(u32),
 }
 
-/// Returns lower-case hexadecimal digits.
-#[must_use]
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Whether `text` is a backup's ID: 32 lower-case hexadecimal digits.
 #[must_use]
 pub fn is_id(text: &str) -> bool {
@@ -45,7 +39,7 @@ pub fn is_id(text: &str) -> bool {
 /// Returns the SHA-256 of `bytes` in hexadecimal.
 #[must_use]
 pub fn sha256(bytes: &[u8]) -> String {
-    hex(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes).as_ref())
+    hex::encode(aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, bytes))
 }
 
 /// The content of an object, in the postcard encoding.

@@ -1,7 +1,7 @@
 //! The manifest: one line of JSON that describes the backup, and one with its checksum and authentication
 //! tag.
 
-use crate::{Cipher, Error, FORMAT, Object, hex, is_id};
+use crate::{Cipher, Error, FORMAT, Object, is_id};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -176,8 +176,8 @@ impl Manifest {
     pub fn encode(&self, cipher: &Cipher) -> Result<Vec<u8>, Error> {
         let body = serde_json::to_string(self).map_err(|_| MALFORMED)?;
         let trailer = Trailer {
-            sha256: hex(digest(&SHA256, body.as_bytes()).as_ref()),
-            tag: hex(&cipher.manifest_tag(body.as_bytes())?),
+            sha256: hex::encode(digest(&SHA256, body.as_bytes())),
+            tag: hex::encode(cipher.manifest_tag(body.as_bytes())?),
         };
         let trailer = serde_json::to_string(&trailer).map_err(|_| MALFORMED)?;
         Ok(format!("{body}\n{trailer}\n").into_bytes())
@@ -205,7 +205,7 @@ impl ManifestFile {
         let text = std::str::from_utf8(bytes).map_err(|_| MALFORMED)?;
         let (body, trailer) = text.split_once('\n').ok_or(MALFORMED)?;
         let Trailer { sha256, tag } = serde_json::from_str(trailer).map_err(|_| MALFORMED)?;
-        if hex(digest(&SHA256, body.as_bytes()).as_ref()) != sha256 {
+        if hex::encode(digest(&SHA256, body.as_bytes())) != sha256 {
             return Err(Error::Damaged("its checksum is wrong"));
         }
         let Versioned { format } = serde_json::from_str(body).map_err(|_| MALFORMED)?;
@@ -225,7 +225,7 @@ impl ManifestFile {
     /// # Errors
     /// It was modified.
     pub fn authenticate(&self, cipher: &Cipher) -> Result<(), Error> {
-        let expected = hex(&cipher.manifest_tag(self.body.as_bytes())?);
+        let expected = hex::encode(cipher.manifest_tag(self.body.as_bytes())?);
         verify_slices_are_equal(expected.as_bytes(), self.tag.as_bytes())
             .map_err(|_| Error::Damaged("its authentication tag is wrong"))
     }

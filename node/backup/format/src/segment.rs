@@ -3,7 +3,7 @@
 //!
 //! The checksum also covers the segment's `name`, which is empty in format 1.
 
-use crate::{Error, hex};
+use crate::Error;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::digest::{Context, Digest, SHA256};
 
@@ -125,7 +125,7 @@ impl Sequence {
     /// Returns the SHA-256 of the segments' checksums, in order.
     #[must_use]
     pub fn digest(&self) -> String {
-        hex(self.checksums.clone().finish().as_ref())
+        hex::encode(self.checksums.clone().finish())
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tim_backup_format::{
-    Catalogue, Encoded, FORMAT, Index, Inventory, Key, Loss, Manifest, Object, Reuse, RunId, hex, sha256,
+    Catalogue, Encoded, FORMAT, Index, Inventory, Key, Loss, Manifest, Object, Reuse, RunId, sha256,
 };
 use tim_catalogue::Report;
 use tim_store::backup::{self, Settings};
@@ -92,8 +92,8 @@ impl<'a> Run<'a> {
             keys: (settings.oldest_key..=settings.newest_key)
                 .filter_map(key)
                 .collect(),
-            key_check: hex(migration::storage_key_check(store)),
-            account_rule: settings.account_rule.as_deref().map(hex),
+            key_check: hex::encode(migration::storage_key_check(store)),
+            account_rule: settings.account_rule.as_deref().map(hex::encode),
             protections: Some(settings.protections.clone()),
             data_center: records
                 .map(|record| String::from_utf8_lossy(record).into_owned())

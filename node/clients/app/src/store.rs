@@ -133,7 +133,7 @@ impl Store {
                 "{SETTINGS} BEGIN; CREATE TABLE own {COLUMNS}; CREATE TABLE cache {COLUMNS};
                  CREATE TABLE key_check (value BLOB NOT NULL); INSERT INTO key_check VALUES (x'{}');
                  PRAGMA user_version = {VERSION}; COMMIT",
-                (keys.check.as_ref().iter()).fold(String::new(), |hex, byte| format!("{hex}{byte:02x}")),
+                hex::encode(keys.check.as_ref()),
             ))?,
             1..=VERSION if has_other_key(&database, &keys)? => return Err(Error::WrongKey),
             1..=VERSION => database.execute_batch(SETTINGS)?,

@@ -17,8 +17,7 @@ pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&
     let mut context = hmac::Context::with_key(&key);
     context.update(format!("{unix_seconds}.").as_bytes());
     context.update(body);
-    let tag = context.sign();
-    let digits: String = tag.as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+    let digits = hex::encode(context.sign());
     vec![
         ("tim-timestamp", unix_seconds.to_string()),
         ("tim-signature", format!("v1={digits}")),

@@ -53,10 +53,6 @@ pub fn check_url(field: &str, url: &str) -> Result<(), Error> {
     }
 }
 
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 impl Service {
     /// Sets or replaces a bot's webhook, and returns its new signing secret.
     #[crate::boxed]
@@ -95,7 +91,7 @@ impl Service {
         } else {
             (STORED_BYTES_MAX, "bytes for webhooks' URLs and secrets")
         };
-        let secret = hexadecimal(&random::bytes::<32>());
+        let secret = hex::encode(random::bytes::<32>());
         let webhook = BotWebhook { url, secret };
         let all = databases.bot_webhooks().await?;
         let stored = |bot: &AccountId| all.get(bot).map_or(0, |webhook| size(bot, webhook));

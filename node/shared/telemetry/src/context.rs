@@ -87,11 +87,10 @@ impl TraceContext {
 
     /// Returns the value of a `traceparent` header.
     pub fn traceparent(&self) -> String {
-        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         format!(
             "00-{}-{}-{:02x}",
-            hex(&self.trace_id),
-            hex(&self.span_id),
+            hex::encode(self.trace_id),
+            hex::encode(self.span_id),
             self.flags
         )
     }

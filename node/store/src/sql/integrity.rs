@@ -113,11 +113,7 @@ fn key_cells<'a>(table: &'static Table, row: &'a [Cell]) -> impl Iterator<Item =
 fn show(cell: &Cell) -> String {
     match cell {
         Cell::Number(number) => number.to_string(),
-        Cell::Bytes(bytes) => {
-            let shown = bytes.iter().take(SHOWN_BYTES_MAX);
-            let digits: Vec<String> = shown.map(|byte| format!("{byte:02x}")).collect();
-            format!("0x{}", digits.concat())
-        }
+        Cell::Bytes(bytes) => format!("0x{}", hex::encode(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)])),
         Cell::Nothing => "?".to_owned(),
     }
 }

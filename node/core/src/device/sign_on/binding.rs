@@ -44,11 +44,7 @@ pub enum Owner {
 }
 
 fn short_hash(parts: &[&str]) -> String {
-    key(parts)
-        .iter()
-        .take(16)
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&key(parts)[..16])
 }
 
 impl Identity {

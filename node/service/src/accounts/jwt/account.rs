@@ -41,8 +41,7 @@ pub(in crate::accounts) fn login_name(ids: &IdScheme, name: &str, domain: Option
         return LoginName::new(ids, name, domain);
     }
     let digest = Sha256::digest(name);
-    let digits = digest.iter().take(HASHED_BYTES).map(|byte| format!("{byte:02x}"));
-    let id = format!("{HASHED_PREFIX}{}", digits.collect::<String>());
+    let id = format!("{HASHED_PREFIX}{}", hex::encode(&digest[..HASHED_BYTES]));
     Some(AccountId::new(id).ok()?.into())
 }
 

@@ -62,11 +62,7 @@ impl Secrets {
     /// they cannot register it.
     pub(super) fn login_name(&self, identity: &Key, generation: u8) -> String {
         let tag = hmac::sign(&self.names, &[&identity[..], &[generation][..]].concat());
-        tag.as_ref()
-            .iter()
-            .take(16)
-            .map(|byte| format!("{byte:02x}"))
-            .collect()
+        hex::encode(&tag.as_ref()[..16])
     }
 
     /// Each value has a key of its own, because unauthenticated clients could exhaust the random nonces of

@@ -1,7 +1,6 @@
 //! Reads one bot's undelivered entries and open invitations, and posts them to its endpoint.
 
 use super::backlog::{Backlog, Queued};
-use super::hexadecimal;
 use super::watch::{Watch, Watches};
 use crate::names;
 use crate::outbox::pause;
@@ -69,7 +68,7 @@ struct Progress {
 
 /// Completes an event with the ID and time of its entry.
 fn identified(mut event: Value, entry: &Entry) -> Value {
-    event["id"] = Value::from(hexadecimal(&entry.key.0));
+    event["id"] = Value::from(hex::encode(entry.key.0));
     event["atUnixMillis"] = Value::from(entry.timestamp_ns / 1_000_000);
     event
 }

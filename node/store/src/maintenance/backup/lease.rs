@@ -97,10 +97,7 @@ impl Restore {
         source: &str,
     ) -> Result<Self, StoreError> {
         let hash = digest(&SHA256, config.cluster.as_bytes());
-        let digits: String = hash.as_ref()[..8]
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
+        let digits = hex::encode(&hash.as_ref()[..8]);
         let marked = StoreConfig {
             cluster: format!("{RESTORE_MARKER}{digits}"),
             keys: config.keys,

@@ -124,7 +124,7 @@ impl ForeignValue {
         let text = match (printable, Uuid::from_slice(bytes)) {
             (Some(text), _) => text.to_owned(),
             (None, Ok(uuid)) => uuid.to_string(),
-            (None, Err(_)) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+            (None, Err(_)) => hex::encode(bytes),
         };
         Self::converted(text, bytes)
     }
