@@ -1,10 +1,11 @@
 //! Atomic file writes: neither a reader nor a crash can see a partial file.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use atomic_write_file::AtomicWriteFile;
+use atomic_write_file::unix::OpenOptionsExt as _;
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The read permissions of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,20 +56,8 @@ pub fn create_folder(path: &Path) -> Result<(), FileError> {
 /// # Errors
 /// An I/O error. The old content is then intact.
 pub fn write_atomically(path: &Path, content: &[u8], readers: Readers) -> Result<(), FileError> {
-    static COUNTER: AtomicU64 = AtomicU64::new(0);
-    let folder = folder_of(path);
-    create_folder(folder)?;
-    let number = COUNTER.fetch_add(1, Ordering::Relaxed);
-    let temporary = path.with_extension(format!("{}-{number}.new", std::process::id()));
-    let written = write_synced(&temporary, content, readers).and_then(|()| fs::rename(&temporary, path));
-    if let Err(error) = written {
-        // The rename did not happen. A leftover temporary file is harmless.
-        let _ = fs::remove_file(&temporary);
-        return Err(FileError::at(path)(error));
-    }
-    File::open(folder)
-        .and_then(|opened| opened.sync_all())
-        .map_err(FileError::at(folder))
+    create_folder(folder_of(path))?;
+    replace(path, content, readers).map_err(FileError::at(path))
 }
 
 /// Returns the parent directory, which for a bare name is the current one.
@@ -78,15 +67,15 @@ fn folder_of(path: &Path) -> &Path {
         .unwrap_or(Path::new("."))
 }
 
-fn write_synced(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
+fn replace(path: &Path, content: &[u8], readers: Readers) -> io::Result<()> {
+    // A secret must not inherit the permissions or the owner of the file that it replaces.
+    let mut file = AtomicWriteFile::options()
+        .preserve_mode(false)
+        .preserve_owner(false)
         .mode(readers.mode())
         .open(path)?;
     file.write_all(content)?;
-    file.sync_all()
+    file.commit()
 }
 
 /// As [`write_atomically`], unless the file already has that content. Returns whether it wrote.
@@ -144,7 +133,7 @@ mod tests {
     fn write_replaces_file_and_leaves_no_temporary() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("deep").join("file.yaml");
-        write_atomically(&path, b"a longer first content", Readers::Owner).unwrap();
+        write_atomically(&path, b"a longer first content", Readers::Everyone).unwrap();
         write_atomically(&path, b"second", Readers::Owner).unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"second");
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);

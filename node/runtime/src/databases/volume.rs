@@ -3,6 +3,8 @@
 //! The high-water mark of its writer's row tells the last dump from an earlier one. The DSN tells the
 //! database from a staging copy. The receipts stand in for the rows that stopped processes could not close.
 
+use atomic_write_file::AtomicWriteFile;
+use atomic_write_file::unix::OpenOptionsExt as _;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use tim_config::NodeConfig;
@@ -80,17 +82,16 @@ impl Volume {
 
     async fn save(&self, name: &DatabaseName, extension: &str, content: Vec<u8>) {
         let path = self.path(name, extension);
-        let temporary = self.path(name, &format!("{extension}.new"));
-        let saving = tokio::task::spawn_blocking(move || replace_file(&path, &temporary, &content));
+        let saving = tokio::task::spawn_blocking(move || replace_file(&path, &content));
         if let Ok(Err(error)) = saving.await {
             tracing::warn!(database = %name, %error, "cannot save {name}.{extension}; check node.data_directory");
         }
     }
 }
 
-fn replace_file(path: &Path, temporary: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = std::fs::File::create(temporary)?;
+fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
+    // A container may lack the right to change a file's owner.
+    let mut file = AtomicWriteFile::options().preserve_owner(false).open(path)?;
     file.write_all(content)?;
-    file.sync_all()?;
-    std::fs::rename(temporary, path)
+    file.commit()
 }

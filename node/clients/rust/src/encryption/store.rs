@@ -228,6 +228,8 @@ impl StateFile {
     }
 }
 
+/// The temporary file has a fixed name, so the next write replaces one that a kill has left. With the random
+/// names of `atomic-write-file`, old keys would stay on the disk.
 fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_added_extension("new");
     let mut file = private_file(&temporary)?;

@@ -12,6 +12,8 @@ use tim_config::text::{self, UTF8_BOM};
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
 /// A file that only its owner can read, and that appears under its name once it is complete.
+///
+/// After a kill, `atomic-write-file` would leave the decrypted messages in a hidden file.
 pub(super) struct Draft {
     path: PathBuf,
     temporary: PathBuf,

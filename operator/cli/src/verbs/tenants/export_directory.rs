@@ -1,5 +1,6 @@
 //! The directory of an export. Its records get their final name only when they are complete.
 
+use atomic_write_file::AtomicWriteFile;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, DirBuilder, File};
@@ -84,11 +85,9 @@ impl ExportDirectory {
         self.records.write_all(lines.as_bytes())?;
         self.records.sync_data()?;
         let bytes = self.records.metadata()?.len();
-        let temporary = self.path.join("checkpoint.new");
-        let mut file = File::create(&temporary)?;
+        let mut file = AtomicWriteFile::open(self.path.join(CHECKPOINT))?;
         file.write_all(&serde_json::to_vec(&Checkpoint { bytes, state })?)?;
-        file.sync_data()?;
-        fs::rename(temporary, self.path.join(CHECKPOINT))
+        file.commit()
     }
 
     /// Returns the file to import.
