@@ -7,6 +7,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
+use headers::{ETag, HeaderMapExt as _, IfNoneMatch};
 use sha2::{Digest as _, Sha256};
 use std::io::Write as _;
 use std::sync::OnceLock;
@@ -49,9 +50,7 @@ impl StaticFile {
             self.digest.get_or_init(|| digest(&self.content))
         );
         let validators = [(header::ETAG, tag.as_str()), (header::VARY, "Accept-Encoding")];
-        if items(request, header::IF_NONE_MATCH)
-            .any(|known| known == "*" || known.trim_start_matches("W/") == tag)
-        {
+        if is_unchanged(request, &tag) {
             return (StatusCode::NOT_MODIFIED, validators).into_response();
         }
         let kind = [(header::CONTENT_TYPE, self.content_type)];
@@ -59,6 +58,14 @@ impl StaticFile {
             Some(body) => (validators, kind, [(header::CONTENT_ENCODING, "gzip")], body).into_response(),
             None => (validators, kind, self.content.clone()).into_response(),
         }
+    }
+}
+
+/// Returns whether a request's `If-None-Match` matches an entity tag.
+pub(crate) fn is_unchanged(request: &HeaderMap, tag: &str) -> bool {
+    match (request.typed_get::<IfNoneMatch>(), tag.parse::<ETag>()) {
+        (Some(condition), Ok(tag)) => !condition.precondition_passes(&tag),
+        _ => false,
     }
 }
 

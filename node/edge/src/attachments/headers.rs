@@ -1,5 +1,6 @@
 //! The headers of a download: which bytes are requested, and how a browser may treat them.
 
+use crate::static_file::is_unchanged;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use axum::response::Response;
 use std::fmt::Write as _;
@@ -37,7 +38,7 @@ pub(super) enum Selection {
 
 pub(super) fn select(request: &HeaderMap, etag: &str, size: u64) -> Selection {
     let text = |name: HeaderName| request.get(name).and_then(|value| value.to_str().ok());
-    if text(header::IF_NONE_MATCH).is_some_and(|tags| tags == "*" || tags.contains(etag)) {
+    if is_unchanged(request, etag) {
         return Selection::Unchanged;
     }
     let range = text(header::RANGE).filter(|_| text(header::IF_RANGE).is_none_or(|tag| tag == etag));
@@ -49,6 +50,9 @@ pub(super) fn select(request: &HeaderMap, etag: &str, size: u64) -> Selection {
 }
 
 /// Returns `None` for a malformed range or several ranges, which a server may ignore.
+///
+/// `headers::Range` drops a suffix that is longer than the file, which RFC 9110 defines as the whole file, and
+/// neither limits a range to the size nor reports an unsatisfiable one.
 fn byte_range(text: &str, size: u64) -> Option<Range<u64>> {
     let number = |digits: &str| {
         let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
