@@ -1,6 +1,7 @@
 //! The writes that only one of an address's hosts is known to have. No I/O.
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tim_wire::complete::{TimOutbox, TimOutboxEvent, TimRequest};
 use tim_wire::{Encoding, TimNodes, WireStruct};
 
@@ -58,51 +59,62 @@ impl Entry {
     pub(super) fn position(&self) -> i64 {
         self.events.last().map_or(0, |event| event.position)
     }
+}
 
-    fn to_json(&self) -> Value {
-        let (peer, room) = match &self.chat {
+#[derive(Serialize, Deserialize)]
+struct StoredLedger {
+    entries: Vec<StoredEntry>,
+}
+
+/// The stored form of an [`Entry`]. Events and requests are in the protocol's JSON encoding.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredEntry {
+    changed_ms: u64,
+    epoch: i64,
+    events: Vec<Value>,
+    peer: Option<String>,
+    repeats: Vec<Value>,
+    room: Option<String>,
+    url: String,
+}
+
+impl StoredEntry {
+    fn new(entry: &Entry) -> Self {
+        let (peer, room) = match entry.chat.clone() {
             Some(Chat::Peer(peer)) => (Some(peer), None),
             Some(Chat::Room(room)) => (None, Some(room)),
             None => (None, None),
         };
-        let repeats = self.repeats.iter().map(|repeat| match repeat {
+        let repeats = entry.repeats.iter().map(|repeat| match repeat {
             Repeat::Call(request) => encode(&**request),
             Repeat::Profile(nodes) => encode(&**nodes),
         });
-        json!({
-            "url": self.place.url,
-            "epoch": self.place.epoch,
-            "peer": peer,
-            "room": room,
-            "changedMs": self.changed_ms,
-            "events": Value::from_iter(self.events.iter().map(encode)),
-            "repeats": Value::from_iter(repeats),
-        })
+        Self {
+            changed_ms: entry.changed_ms,
+            epoch: entry.place.epoch,
+            events: entry.events.iter().map(encode).collect(),
+            peer,
+            repeats: repeats.collect(),
+            room,
+            url: entry.place.url.clone(),
+        }
     }
 
-    fn parse(stored: &Value) -> Option<Self> {
-        let text = |key: &str| stored[key].as_str().map(str::to_owned);
-        let repeat = |value: &Value| match value.get("op") {
+    fn into_entry(self) -> Option<Entry> {
+        let repeats = self.repeats.iter().map(|value| match value.get("op") {
             Some(_) => decode(value).map(Box::new).map(Repeat::Call),
             None => decode(value).map(Box::new).map(Repeat::Profile),
-        };
-        Some(Self {
+        });
+        Some(Entry {
             place: Place {
-                url: text("url")?,
-                epoch: stored["epoch"].as_i64()?,
+                url: self.url,
+                epoch: self.epoch,
             },
-            chat: Chat::named(text("peer"), text("room")),
-            changed_ms: stored["changedMs"].as_u64()?,
-            events: stored["events"]
-                .as_array()?
-                .iter()
-                .map(decode)
-                .collect::<Option<_>>()?,
-            repeats: stored["repeats"]
-                .as_array()?
-                .iter()
-                .map(repeat)
-                .collect::<Option<_>>()?,
+            chat: Chat::named(self.peer, self.room),
+            changed_ms: self.changed_ms,
+            events: self.events.iter().map(decode).collect::<Option<_>>()?,
+            repeats: repeats.collect::<Option<_>>()?,
         })
     }
 }
@@ -127,8 +139,8 @@ impl Ledger {
         if bytes.is_empty() {
             return Some(Self::default());
         }
-        let stored: Value = serde_json::from_slice(bytes).ok()?;
-        let entries = stored["entries"].as_array()?.iter().map(Entry::parse);
+        let stored: StoredLedger = serde_json::from_slice(bytes).ok()?;
+        let entries = stored.entries.into_iter().map(StoredEntry::into_entry);
         Some(Self {
             entries: entries.collect::<Option<_>>()?,
         })
@@ -139,8 +151,9 @@ impl Ledger {
         if self.entries.is_empty() {
             return Vec::new();
         }
-        let entries = Value::from_iter(self.entries.iter().map(Entry::to_json));
-        json!({ "entries": entries }).to_string().into_bytes()
+        let entries = self.entries.iter().map(StoredEntry::new).collect();
+        // All keys are strings, so this cannot fail.
+        serde_json::to_vec(&StoredLedger { entries }).unwrap_or_default()
     }
 
     /// Returns a copy of an entry, which may be empty.
@@ -302,6 +315,13 @@ mod tests {
         }
         ledger.add(&HOME, None, Repeat::Profile(Box::default()), 9);
         assert_eq!(ledger.entries[0].repeats, [read(3), read(2)]);
+        let stored = concat!(
+            r#"{"entries":[{"changedMs":9,"epoch":7,"events":[{"data":"AQEBAQ==","mid":101,"position":1},"#,
+            r#"{"data":"AQEBAQ==","mid":102,"position":2}],"peer":"bob","repeats":[{"mid":3,"op":"read","#,
+            r#""peer":"bob"},{"mid":2,"op":"read","peer":"bob"}],"room":null,"url":""},{"changedMs":9,"#,
+            r#""epoch":7,"events":[],"peer":null,"repeats":[{"ntype":0}],"room":null,"url":""}]}"#,
+        );
+        assert_eq!(String::from_utf8(ledger.to_bytes()).unwrap(), stored);
         assert_eq!(Ledger::parse(&ledger.to_bytes()), Some(ledger));
         assert_eq!(Ledger::parse(b"{\"entries\": [{}]}"), None);
     }
