@@ -22,36 +22,23 @@ use futures::TryStreamExt as _;
 use output::Output;
 use tim_core::id::{ConversationId, Mid};
 use tim_core::tenant::Tenant;
-use tim_import_format::VERSION;
 use tim_store::account_index::Kind;
 
-/// The format that 0.5.0 writes and reads.
-const VERSION_MIN: u64 = 2;
 /// The most accounts or rooms in a page.
 const SUBJECTS_MAX: usize = 50;
 const FILE_PIECE_BYTES: u64 = 4 << 20;
 
 impl Service {
-    /// `after` is the `next` of the previous page, and `version` is that of the format.
+    /// `after` is the `next` of the previous page.
     #[crate::boxed]
-    pub async fn export_page(
-        &self,
-        tenant: &Tenant,
-        after: Option<&str>,
-        version: u64,
-    ) -> Result<ExportPage, Error> {
+    pub async fn export_page(&self, tenant: &Tenant, after: Option<&str>) -> Result<ExportPage, Error> {
         self.accounts.users.refuse_changes()?;
-        if !(VERSION_MIN..=VERSION).contains(&version) {
-            return Err(Error::Invalid(format!(
-                "version: {version} is unknown; this release writes {VERSION_MIN} to {VERSION}"
-            )));
-        }
         let cursor = after.map_or(Some(Cursor::default()), Cursor::decode);
         let cursor = cursor.ok_or_else(|| {
             Error::Invalid("after: not the next of a previous page; omit it to start again".to_owned())
         })?;
         self.runtime.databases.check_unfiltered().await?;
-        let mut output = Output::new(self, tenant, version, after.is_none());
+        let mut output = Output::new(self, tenant, after.is_none());
         let selection = Selection {
             tenant: Some(tenant),
             after: cursor.after(),

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use tim_core::id::Mid;
 use tim_core::placement;
 use tim_core::tenant::Tenant;
+use tim_import_format::VERSION;
 use tim_store::account_index::Kind;
 use utoipa::{IntoParams, ToSchema};
 
@@ -32,8 +33,7 @@ pub(super) struct ExportQuery {
     domain: Option<String>,
     /// `next` of the previous page.
     after: Option<String>,
-    /// The version of the format, the same for all pages. 3 adds unread messages, mutes, hidden history and
-    /// sign-on identities, and 4 the names of declared accounts and rooms. Default: 2.
+    /// The expected format. Only the summary's `exportVersion` is accepted, which is the default.
     version: Option<u64>,
 }
 
@@ -81,9 +81,9 @@ pub(super) struct TenantSummary {
     invitation_codes: usize,
     /// Whether a rewind is unconfirmed, so that data may be missing and return later.
     rewind_unconfirmed: bool,
-    /// Always 3, which is the newest `version` that release 0.7.0 can import.
+    /// The version of the format that an export has.
     export_version: u64,
-    /// The newest `version` of an export.
+    /// The same as `exportVersion`.
     export_version_max: u64,
 }
 
@@ -134,8 +134,8 @@ pub(super) async fn summary(
             deletions,
             invitation_codes: codes?.len(),
             rewind_unconfirmed: !caller.service.runtime.databases.trusts_absence(),
-            export_version: 3,
-            export_version_max: tim_import_format::VERSION,
+            export_version: VERSION,
+            export_version_max: VERSION,
         })
     };
     Ok(Json(caller.read("summarize_tenant", work).await?))
@@ -153,12 +153,13 @@ pub(super) async fn export(
     let service = Arc::clone(&caller.service);
     let tenant = tenant(query.domain.as_deref())?;
     let concerned = Concerned::default().tenant(&tenant);
-    let version = query.version.unwrap_or(2);
-    let work = async move {
-        Ok(service
-            .export_page(&tenant, query.after.as_deref(), version)
-            .await?)
-    };
+    if query.version.is_some_and(|version| version != VERSION) {
+        let reason = format!(
+            "only format {VERSION} is written; omit the parameter, and import into a cluster that reads that format"
+        );
+        return Err(Problem::field("version", &reason));
+    }
+    let work = async move { Ok(service.export_page(&tenant, query.after.as_deref()).await?) };
     let page = caller.change("export_tenant", concerned, work).await?;
     Ok(Json(TenantExport {
         lines: page.lines,

@@ -9,10 +9,8 @@ use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
 use crate::content::allow_list::is_encrypted;
 use crate::error::Error;
 use crate::history::item::item;
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_core::border::account::profile::{declared_name, is_unlisted};
-use tim_core::conversation::{Entry, Prefix, Room, Standing};
+use tim_core::conversation::{Entry, Prefix, Room};
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
@@ -65,29 +63,10 @@ impl Output<'_> {
         self.meet(peers.values().cloned().collect::<BTreeSet<_>>())
             .await?;
         if resume.is_none() {
-            let mut sign_ons = runtime.databases.device_list(me).await?.sign_ons;
-            if !self.has_views && sign_ons.links().next().is_some() {
-                self.warn("accounts without their sign-on identities, because version 2 lacks those");
-                sign_ons = Default::default();
-            }
-            let unlisted = is_unlisted(&listed.account.profile);
-            let mut name = declared_name(&listed.account.profile);
-            if name.take_if(|_| !self.has_declarations).is_some() {
-                self.warn("declared accounts without their names, which only version 4 has");
-            }
-            self.add(records::account(
-                &runtime.ids,
-                listed,
-                (unlisted && self.has_views, name),
-                &sign_ons,
-            ));
-            if unlisted && !self.has_views {
-                self.warn("unlisted people whom an import lists, because version 2 lacks that setting");
-            }
-            if self.has_views {
-                self.count_waiting(placement::system_conversation(me), me, Seq(0))
-                    .await?;
-            }
+            let sign_ons = runtime.databases.device_list(me).await?.sign_ons;
+            self.add(records::account(&runtime.ids, listed, &sign_ons));
+            self.count_waiting(placement::system_conversation(me), me, Seq(0))
+                .await?;
             let conversations = Vec::from_iter(peers.keys().copied());
             let states = runtime.databases.conversation_states(&conversations).await?;
             for (peer, state) in peers.values().zip(states) {
@@ -112,9 +91,7 @@ impl Output<'_> {
             if let Some(stop) = self.messages(Between::Accounts(me, peer), start).await? {
                 return Ok(Some(stop));
             }
-            if self.has_views {
-                self.direct_readers(me, peer).await?;
-            }
+            self.direct_readers(me, peer).await?;
         }
         Ok(None)
     }
@@ -134,31 +111,8 @@ impl Output<'_> {
             return Ok(None);
         }
         self.meet_room(room);
-        let mut room = Cow::Borrowed(room);
-        if room.declaration().is_some() && !self.has_declarations {
-            // These versions have no room without a founder.
-            let members = runtime
-                .databases
-                .room_accounts(&room.id, &[Standing::MEMBER])
-                .await?;
-            let Some(first) = members.into_iter().next() else {
-                self.warn("declared rooms left out because they have no member");
-                return Ok(None);
-            };
-            if resume.is_none() {
-                self.warn(
-                    "declared rooms, which get a founder in place of the names that only version 4 has",
-                );
-            }
-            room.to_mut().founder = first;
-            room.to_mut().profile.extra = None;
-        }
-        let room = &*room;
         if resume.is_none() {
             self.add(records::room(room));
-            if !self.has_views {
-                self.unrestricted_members(room).await?;
-            }
         }
         let at = Resume {
             conversation,
@@ -166,35 +120,12 @@ impl Output<'_> {
         };
         if at.member.is_none() {
             let stop = self.messages(Between::Members(&room.id), at).await?;
-            if stop.is_some() || !self.has_views {
+            if stop.is_some() {
                 return Ok(stop);
             }
         }
         let member = self.room_readers(room, at.member.unwrap_or(0)).await?;
         Ok(member.map(|_| Resume { member, ..at }))
-    }
-
-    /// Adds the members as version 2 has them.
-    #[crate::boxed]
-    async fn unrestricted_members(&mut self, room: &Room) -> Result<(), Error> {
-        if room.settings.history_hidden {
-            self.warn("rooms with hidden history, which an import shows to all present members");
-        }
-        let conversation = placement::room_conversation(&room.id);
-        let mut rows = self
-            .service
-            .runtime
-            .databases
-            .all_room_members(&conversation)
-            .await?;
-        rows.retain(|row| row.account != room.founder && !row.account.is_reserved());
-        let accounts = BTreeSet::from_iter(rows.iter().map(|row| row.account.clone()));
-        self.meet(accounts).await?;
-        rows.retain(|row| self.party(&row.account) == Party::Live);
-        for member in rows.iter().flat_map(|row| records::member(room, row)) {
-            self.add(Record::Member(member));
-        }
-        Ok(())
     }
 
     async fn messages(&mut self, between: Between<'_>, mut at: Resume) -> Result<Option<Resume>, Error> {
@@ -299,8 +230,9 @@ impl Output<'_> {
             .as_ref()
             .is_some_and(|extend| extend.contains_key(ATTACHMENT));
         let mut record = records::message(entry, shown.message);
-        let edited_ns = shown.edited_at.filter(|_| self.has_views);
-        record.edited_at = edited_ns.map(|edited_ns| Time(edited_ns.max(entry.timestamp_ns)));
+        record.edited_at = shown
+            .edited_at
+            .map(|edited_ns| Time(edited_ns.max(entry.timestamp_ns)));
         if has_file {
             record.file = self.file(entry).await?;
         }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tim_core::conversation::{Room, SentMessages};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
-use tim_import_format::{Id, LINE_BYTES_MAX, Record};
+use tim_import_format::{Id, LINE_BYTES_MAX, Record, VERSION};
 
 /// A page ends once it has this size, or has read this many pages of history.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
@@ -38,10 +38,6 @@ pub(super) enum Party {
 pub(super) struct Output<'a> {
     pub(super) service: &'a Service,
     pub(super) reads: usize,
-    /// Whether the format has the fields of version 3.
-    pub(super) has_views: bool,
-    /// Whether it has those of version 4.
-    pub(super) has_declarations: bool,
     tenant: &'a Tenant,
     /// How the records name each room that has been met.
     rooms: BTreeMap<Id, Id>,
@@ -54,16 +50,14 @@ pub(super) struct Output<'a> {
 }
 
 impl<'a> Output<'a> {
-    pub(super) fn new(service: &'a Service, tenant: &'a Tenant, version: u64, is_first: bool) -> Self {
+    pub(super) fn new(service: &'a Service, tenant: &'a Tenant, is_first: bool) -> Self {
         let mut page = ExportPage::default();
         if is_first {
-            page.lines = format!("{{\"type\":\"header\",\"version\":{version}}}\n");
+            page.lines = format!("{{\"type\":\"header\",\"version\":{VERSION}}}\n");
         }
         Self {
             service,
             reads: 0,
-            has_views: version >= 3,
-            has_declarations: version >= 4,
             tenant,
             rooms: BTreeMap::new(),
             parties: BTreeMap::new(),
@@ -99,8 +93,7 @@ impl<'a> Output<'a> {
     /// Makes the records refer to a declared room by its name, from which another cluster derives another ID.
     pub(super) fn meet_room(&mut self, room: &Room) {
         let id = records::id(room.id.as_str());
-        let declaration = room.declaration().filter(|_| self.has_declarations);
-        let named = declaration.map_or_else(
+        let named = room.declaration().map_or_else(
             || id.clone(),
             |declaration| Id::Name {
                 name: declaration.name,
@@ -113,7 +106,6 @@ impl<'a> Output<'a> {
     /// [`Self::meet_room`] for the room that a direct message names.
     pub(super) async fn meet_room_id(&mut self, id: &Id) -> Result<(), Error> {
         if let Id::Text(text) = id
-            && self.has_declarations
             && !self.rooms.contains_key(id)
             && let Ok(room) = RoomId::new(text)
             && let Some(Some(room)) = self.service.runtime.databases.rooms(&[room]).await?.pop()

@@ -7,6 +7,7 @@ use crate::profiles;
 use crate::tim::stored_message;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tim_core::border::account::profile::{declared_name, is_unlisted};
 use tim_core::conversation::{Entry, Relation, Relations, Room, RoomMember, Side, Standing};
 use tim_core::device::sign_on::SignOns;
 use tim_core::id::AccountId;
@@ -49,12 +50,7 @@ fn without(extend: Option<BTreeMap<String, String>>, keys: &[&str]) -> Option<BT
     (!extend.is_empty()).then_some(extend)
 }
 
-pub(super) fn account(
-    ids: &IdScheme,
-    listed: &ListedAccount,
-    (unlisted, declared_name): (bool, Option<String>),
-    sign_ons: &SignOns,
-) -> Record {
+pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, sign_ons: &SignOns) -> Record {
     let account = &listed.account;
     let bot = is_bot(&listed.account);
     let shown = profiles::profile(account);
@@ -85,7 +81,7 @@ pub(super) fn account(
         created_at: (account.created_ns > 0).then_some(Time(account.created_ns)),
         profile: (profile != Profile::default()).then_some(profile),
         bot,
-        unlisted,
+        unlisted: is_unlisted(&account.profile),
         deactivated: is_deactivated.then_some(true),
         blocked_until: listed
             .blocked_until_ms
@@ -95,7 +91,7 @@ pub(super) fn account(
         name_digest: account.name.map(|binding| binding.digest.to_vec()),
         id_rule: Some(id_rule(ids)),
         identities: identities.collect(),
-        declared_name,
+        declared_name: declared_name(&account.profile),
     }))
 }
 
@@ -146,7 +142,7 @@ pub(super) fn room(room: &Room) -> Record {
 }
 
 /// Returns a record for each role of an account, without restrictions.
-pub(super) fn member(room: &Room, row: &RoomMember) -> Vec<format::Member> {
+fn member(room: &Room, row: &RoomMember) -> Vec<format::Member> {
     let roles = ROLES.into_iter().filter(|(_, has_role)| has_role(row.standing));
     Vec::from_iter(roles.map(|(role, _)| with_role(room, &row.account, role)))
 }

@@ -354,14 +354,6 @@ async fn unlisted_person_stays_so_in_imports_and_exports() {
     it.import_all(&[imported("bob", "shop", "Robert")]).await;
     let (_, page) = it.get(0, "/accounts?search=rob").await;
     assert_eq!(page["accounts"][0]["unlisted"], true, "{page}");
-    for (version, text) in [(2, "unlisted people"), (3, r#"unlisted\":true"#)] {
-        let page = it
-            .must(
-                "GET",
-                &format!("/tenants/export?domain=shop&version={version}"),
-                Value::Null,
-            )
-            .await;
-        assert!(page.to_string().contains(text), "{page}");
-    }
+    let records = it.export_tenant("shop").await;
+    assert_eq!(records[1]["unlisted"], true, "{records:?}");
 }

@@ -290,7 +290,7 @@ async fn identities_are_linked_exported_and_return_after_a_deletion() {
     )
     .await;
     let copy = start(1, &sections).await;
-    copy.import_all(&it.export_tenant("&version=3").await).await;
+    copy.import_all(&it.export_tenant("").await).await;
     assert_eq!(
         text(
             &sign_on(&copy.cluster, &staff, "third", json!({})).await,

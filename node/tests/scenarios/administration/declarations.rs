@@ -419,7 +419,7 @@ async fn names_belong_to_a_tenant_and_end_with_it() {
         path = format!("/tenants/export?after={next}");
     }
     assert!(
-        exported.contains(&format!("\"founder\":{}", rooms[0]["added"][0])),
+        exported.contains(&format!("\"account\":{}", rooms[0]["added"][0])),
         "{exported}"
     );
     assert!(exported.contains("hello"), "{exported}");
@@ -644,11 +644,10 @@ async fn export_moves_declarations_to_a_cluster_with_another_storage_key() {
         it.must("POST", "/accounts/name:alice/messages?domain=shop", message)
             .await;
     }
-    let older = api(&it, "GET", "/tenants/export?domain=shop&version=3", NULL, 200).await;
-    assert!(older["warnings"].to_string().contains("version 4"), "{older}");
-    assert!(!older["lines"].to_string().contains("declared"), "{older}");
+    let older = api(&it, "GET", "/tenants/export?domain=shop&version=3", NULL, 400).await;
+    assert!(older.to_string().contains("omit the parameter"), "{older}");
 
-    let exported = it.export_tenant("shop&version=4").await;
+    let exported = it.export_tenant("shop").await;
     for _ in 0..2 {
         copy.import_all(&exported).await;
     }

@@ -310,7 +310,7 @@ async fn erasure_reaches_the_other_data_center() {
         call(WEST, "POST", "/tenants/erasure", erasure()).await,
         json!({"begun": 1})
     );
-    let empty = json!({"accounts": 0, "bots": 0, "rooms": 0, "deletions": 0, "invitationCodes": 0, "rewindUnconfirmed": false, "exportVersion": 3, "exportVersionMax": 4});
+    let empty = json!({"accounts": 0, "bots": 0, "rooms": 0, "deletions": 0, "invitationCodes": 0, "rewindUnconfirmed": false, "exportVersion": 4, "exportVersionMax": 4});
     eventually("both have erased the tenant", async || {
         summary(EAST).await == empty && summary(WEST).await == empty
     })

@@ -99,7 +99,7 @@ async fn export_skips_what_both_accounts_have_cleared() {
     clear(&service, &alice, &Chat::Peer(bob.account.clone()), by_one).await;
     clear(&service, &bob, &to_alice, by_both).await;
     let tenant = Tenant::default();
-    let (page, rows) = with_rows(&service, service.export_page(&tenant, None, 3)).await;
+    let (page, rows) = with_rows(&service, service.export_page(&tenant, None)).await;
     let lines = page.unwrap().lines;
     assert!(
         lines.contains("kept by Bob") && !lines.contains("left out"),

@@ -75,9 +75,8 @@ pub struct TenantExportArguments {
     /// A new or empty directory, or that of an interrupted export
     #[arg(value_name = "DIRECTORY")]
     pub directory: PathBuf,
-    /// The format: 3 keeps unread messages, mutes and hidden history, and 4 also declared names; 0.5.0
-    /// imports only 2 [default: 2]
-    #[arg(long, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(2..=tim_import_format::VERSION))]
+    /// Fail unless the export has this format; only the newest one, 4, is written
+    #[arg(long, value_name = "VERSION")]
     pub format_version: Option<u64>,
     /// Count the records and files without writing them
     #[arg(long)]

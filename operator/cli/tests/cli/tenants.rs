@@ -106,31 +106,27 @@ fn format_3_imports_whole(place: &Place) {
     );
     document(place, "bulk-import", &["bulk-import", fixture.to_str().unwrap()]);
     let lines = |file: &Path| {
-        let mut lines = Vec::from_iter(std::fs::read_to_string(file).unwrap().lines().map(str::to_owned));
-        lines.sort_unstable();
+        let text = std::fs::read_to_string(file).unwrap();
+        let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
+        lines[1..].sort_unstable();
         lines
     };
-    let export = |version: &str| {
+    let mut expected = lines(&fixture);
+    expected[0] = r#"{"type":"header","version":4}"#.to_owned();
+    for arguments in [&["default"][..], &["named", "--format-version", "4"]] {
         document(
             place,
             "tenant-export",
-            &["tenants", "export", "shop", version, "--format-version", version],
+            &[&["tenants", "export", "shop"], arguments].concat(),
         );
-        lines(&place.folder.path().join(version).join("records.jsonl"))
-    };
-    assert_eq!(export("3"), lines(&fixture));
-    let released = export("2").concat();
-    let newest = lines(&fixture).concat();
-    for field in [
-        "mutedUntil",
-        "muteLocked",
-        "hidden",
-        "editedAt",
-        "friendRequest",
-        "lastCleared",
-    ] {
-        assert!(newest.contains(field) && !released.contains(field), "{field}");
+        let exported = place.folder.path().join(arguments[0]).join("records.jsonl");
+        assert_eq!(lines(&exported), expected, "{arguments:?}");
     }
+    let refused = place.run(&["tenants", "export", "shop", "older", "--format-version", "3"]);
+    assert!(
+        !refused.status.success() && String::from_utf8_lossy(&refused.stderr).contains("remove the flag"),
+        "{refused:?}"
+    );
 }
 
 fn erasure_is_final(old: &Place) {

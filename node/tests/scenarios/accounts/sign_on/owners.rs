@@ -127,7 +127,7 @@ async fn an_exported_account_keeps_its_person() {
     let copy = start(1, &entry).await;
     set_address(&provider, "old@example.org");
     let account = account_of(&it, &provider, "alice").await;
-    copy.import_all(&it.export_tenant("&version=3").await).await;
+    copy.import_all(&it.export_tenant("").await).await;
     assert_refused(&copy, &provider, "bob", json!({})).await;
     set_address(&provider, "new@example.org");
     assert_eq!(account_of(&copy, &provider, "alice").await, account);

@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 
 const NAMES: [&str; 5] = ["alice", "bob", "late", "returner", "asker"];
 
-/// Returns the records in version 3, and the sum of all warnings.
+/// Returns the records, and the sum of all warnings.
 async fn export(it: &Administered) -> (Vec<Value>, u64) {
     let mut records = Vec::<Value>::new();
     let mut warnings = 0;
     let mut after = String::new();
     loop {
-        let path = format!("/tenants/export?domain={DOMAIN}&version=3{after}");
+        let path = format!("/tenants/export?domain={DOMAIN}{after}");
         let page = it.must("GET", &path, Value::Null).await;
         for line in page["lines"].as_str().unwrap().lines() {
             records.push(serde_json::from_str(line).unwrap());

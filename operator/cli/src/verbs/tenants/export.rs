@@ -41,7 +41,7 @@ struct State {
     document: ExportDocument,
     after: Option<String>,
     is_complete: bool,
-    /// `None` is version 2, for which nodes of 0.5.0 accept no parameter.
+    /// The format of the saved pages; `None` stands for 2.
     version: Option<u64>,
 }
 
@@ -75,6 +75,12 @@ pub(super) async fn run(
     endpoint: &Endpoint,
     arguments: &TenantExportArguments,
 ) -> Outcome {
+    if let Some(version) = arguments.format_version.filter(|version| *version != VERSION) {
+        return Err(Failure::usage(format!(
+            "--format-version {version}: only format {VERSION} is written"
+        ))
+        .remedy("remove the flag, and import into a cluster that reads that format"));
+    }
     let name = domain(&arguments.domain);
     let summary = Summary::fetch(terminal, endpoint, &arguments.domain).await?;
     if summary.accounts + summary.bots == 0 {
@@ -92,7 +98,7 @@ pub(super) async fn run(
         endpoint,
         arguments,
     }
-    .all(summary.newest_format().min(VERSION))
+    .all()
     .await?;
     for (description, count) in &document.warnings {
         terminal.message(sanitize(&format!("warning: {description}: {count}")));
@@ -119,19 +125,13 @@ impl Export<'_> {
         )
     }
 
-    /// `newest` is the newest format that both this program and the node know.
-    async fn all(&self, newest: u64) -> Outcome<ExportDocument> {
+    async fn all(&self) -> Outcome<ExportDocument> {
         let TenantExportArguments {
             domain,
             directory,
             dry_run,
-            format_version,
             ..
         } = self.arguments;
-        let version = format_version.unwrap_or(2);
-        if version > newest {
-            return Err(self.stopped(format!("the node writes only format {newest}; upgrade it first")));
-        }
         let opened = (!dry_run)
             .then(|| ExportDirectory::open::<State>(directory))
             .transpose();
@@ -144,20 +144,14 @@ impl Export<'_> {
         };
         let mut state = resumed.flatten().unwrap_or(State {
             document,
-            version: Some(version).filter(|version| *version > 2),
+            version: Some(VERSION),
             ..State::default()
         });
         if state.document.domain != *domain {
             return Err(self.stopped("it holds a part of another tenant's export; name a new directory"));
         }
-        if format_version.is_some() && state.version.unwrap_or(2) != version {
+        if state.version != Some(VERSION) {
             return Err(self.stopped("it holds a part of an export in another format; name a new directory"));
-        }
-        if state.version.is_none() {
-            self.terminal.message(
-                "warning: format 2 has no unread messages, mutes, hidden or cleared history, edit times or \
-                 declared names; to keep them, pass --format-version 4",
-            );
         }
         let progress = Progress::new(
             self.terminal,
@@ -186,9 +180,10 @@ impl Export<'_> {
 
     /// Saves the files of the next page, and returns its lines.
     async fn page(&self, state: &mut State, directory: Option<&ExportDirectory>) -> Outcome<String> {
-        let version = state.version.map(|version| version.to_string());
+        // Naming the format keeps it the same on all pages while the nodes are upgraded.
+        let version = VERSION.to_string();
         let query = [
-            ("version", version.as_deref()),
+            ("version", Some(version.as_str())),
             ("domain", Some(self.arguments.domain.as_str())),
             ("after", state.after.as_deref()),
         ];

@@ -14,18 +14,9 @@ pub(super) struct Summary {
     pub(super) deletions: u64,
     invitation_codes: u64,
     pub(super) rewind_unconfirmed: bool,
-    /// Nodes of 0.5.0 omit it.
-    export_version: Option<u64>,
-    /// Nodes before 0.8.0 omit it.
-    export_version_max: Option<u64>,
 }
 
 impl Summary {
-    /// Returns the newest format that the node can export.
-    pub(super) fn newest_format(&self) -> u64 {
-        self.export_version_max.or(self.export_version).unwrap_or(2)
-    }
-
     pub(super) async fn fetch(terminal: &Terminal, endpoint: &Endpoint, domain: &str) -> Outcome<Self> {
         let path = with_query("/tenants/summary", &[("domain", Some(domain))]);
         endpoint.waiting(terminal, &Call::get(&path)).await

@@ -100,7 +100,7 @@ fn released_views_of_format_3_are_stored_and_import_whole() {
             if is_imported {
                 fixture.run("bulk-import export/records.jsonl");
             }
-            fixture.run("tenants export firm again --format-version 3");
+            fixture.run("tenants export firm again");
             assert_eq!(records(&fixture, "again"), records(&fixture, "export"));
         }
     }
