@@ -27,9 +27,8 @@ pub(super) fn render() -> String {
          `spec.config.secretRefs`.\n\nA variable is read as the type of its key: text needs no quotes, lists are \
          separated by commas, and booleans may be `true`, `yes`, `on`, `1` or their opposites. Files may be UTF-8, or \
          UTF-16 with a byte order mark. That includes DSN, key, token and certificate files, but the secret of an HMAC \
-         (webhooks, the send hook, TURN and JWTs) is used byte for byte, without trailing white space.\n\nAn unknown key fails with `TIM-C101` and a suggested correction. An alias \
-         works wherever its key does, but a single source cannot set both. `tim-node --dump-config` prints the \
-         effective configuration with secrets redacted, using the alias for keys that have one.\n\nThe limits are those that apply \
+         (webhooks, the send hook, TURN and JWTs) is used byte for byte, without trailing white space.\n\nAn unknown key fails with `TIM-C101` and a suggested correction. \
+         `tim-node --dump-config` prints the effective configuration with secrets redacted.\n\nThe limits are those that apply \
          while all other keys have their defaults. A value outside them fails with `TIM-C102`, which names the valid ones.",
     );
     for section in sections() {

@@ -20,7 +20,6 @@ const READ_THROUGH_METHODS: [(&str, &str, &str); 12] = [
     ("ServerApi", "certificate_file", "certificate"),
     ("ServerApi", "key_file", "certificate"),
     ("Partitioning", "layout", "ranges"),
-    ("SignOn", "extra_origins", "origins"),
 ];
 
 /// A public field of a configuration struct.

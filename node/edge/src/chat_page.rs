@@ -1,13 +1,11 @@
 //! The chat page at `/chat`: a browser client made of static files that are embedded in the binary.
 //!
 //! It speaks the JSON form of the protocol to this port, to another data centre after a failover, and to the
-//! mailboxes of private contacts. The content security policy allows only those and a sign-on provider. The
-//! page shows untrusted text, so `require-trusted-types-for` makes the browser refuse to parse any text as
-//! markup.
+//! mailboxes of private contacts. The content security policy allows only those. The page shows untrusted
+//! text, so `require-trusted-types-for` makes the browser refuse to parse any text as markup.
 
 use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
-use crate::older_page::{self, Provider};
 use crate::sign_on::{self, Offer};
 use crate::static_file::{StaticFile, digest};
 use axum::body::Bytes;
@@ -92,8 +90,6 @@ struct About<'a> {
     nodes: Vec<NamedNode>,
     /// The version of the page.
     page: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    sign_on: Option<Provider<'a>>,
     providers: Vec<Offer<'a>>,
 }
 
@@ -121,7 +117,7 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
         federation: edge.service.network.is_some(),
         non_friend_messages: entry
             .and_then(|entry| entry.allow_non_friend_messages)
-            .unwrap_or(config.accounts.strangers_may_write),
+            .unwrap_or(config.accounts.allow_non_friend_messages),
         erase_others_messages: config.may_erase_others_messages(&tenant),
         self_deletion: config.accounts.self_deletion,
         private_contacts: config.mailboxes.enabled,
@@ -130,7 +126,6 @@ async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
         nodes: nodes.collect(),
         page: VERSION.as_str(),
         providers: sign_on::offers(&edge, &uri),
-        sign_on: Provider::of(config, &uri),
     };
     (HEADERS, Json(about)).into_response()
 }
@@ -160,7 +155,7 @@ pub(crate) fn router(branding: &Branding) -> Router<Arc<Edge>> {
 fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> MethodRouter<Arc<Edge>> {
     let file = Arc::new(StaticFile::new(content_type, content));
     get(
-        move |State(edge): State<Arc<Edge>>, uri: Uri, asked: HeaderMap| async move {
+        move |State(edge): State<Arc<Edge>>, asked: HeaderMap| async move {
             let response = file.respond(&asked).await;
             let mut response = (HEADERS, response).into_response();
             let data_centers = edge.runtime.data_centers.iter();
@@ -172,11 +167,10 @@ fn serve(path: &'static str, content_type: &'static str, content: Bytes) -> Meth
                 .flat_map(|network| network.partner_urls());
             let urls = members.map(|member| member.client_url).chain(partners);
             let has_mailboxes = edge.runtime.config.mailboxes.enabled;
-            let sources = older_page::sources(&edge.runtime.config, &uri)
-                + mailbox_sources(content_type, &asked, has_mailboxes);
+            let sources = mailbox_sources(content_type, &asked, has_mailboxes);
             let policy = match path {
                 LOGO_PATH => HeaderValue::from_static(LOGO_POLICY),
-                _ => policy_with(urls, &sources),
+                _ => policy_with(urls, sources),
             };
             let headers = response.headers_mut();
             headers.insert(header::CONTENT_SECURITY_POLICY, policy);

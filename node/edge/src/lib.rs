@@ -12,7 +12,6 @@ mod edge;
 mod fetch;
 mod fetch_limit;
 mod http;
-mod older_page;
 mod outbox;
 mod outcomes;
 mod pages;

@@ -48,7 +48,7 @@ impl Operators {
         std::fs::write(&file, &self.dsn).unwrap();
         format!(
             "[accounts]\nids = \"names\"\nusers = \"database\"\n[accounts.database]\ndsn_file = \"{}\"\n\
-             timeout_millis = 30000\nrest_millis = 100\n{statements}\n",
+             timeout_millis = 30000\nbackoff_millis = 100\n{statements}\n",
             file.display()
         )
     }

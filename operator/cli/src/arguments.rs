@@ -184,17 +184,6 @@ mod tests {
     }
 
     #[test]
-    fn strangers_is_an_alias_of_unauthenticated() {
-        for flag in ["--unauthenticated", "--strangers"] {
-            let parsed = Arguments::try_parse_from(["tim", "bench", flag, "7"]).unwrap();
-            let Some(Verb::Bench(bench)) = parsed.verb else {
-                panic!("expected the bench subcommand");
-            };
-            assert_eq!(bench.strangers, 7, "{flag}");
-        }
-    }
-
-    #[test]
     fn no_secret_is_taken_from_a_flag() {
         for verb in command().get_subcommands() {
             for argument in verb.get_arguments() {

@@ -273,7 +273,7 @@ pub fn check_secrets(
     if secrets.is_empty() || environment_sets_keys(cluster) {
         return Ok(());
     }
-    // This fails if two files use different names of one key, which the node resolves.
+    // This fails if a key is missing.
     let Ok(config) = whole.clone().try_into::<NodeConfig>() else {
         return Ok(());
     };
@@ -665,23 +665,10 @@ mod tests {
     }
 
     #[test]
-    fn renamed_keys_are_accepted_and_rendered_as_written() -> anyhow::Result<()> {
-        for [allow, ttl, backoff] in [
-            ["strangers_may_write", "remembered_seconds", "rest_millis"],
-            ["allow_non_friend_messages", "cache_ttl_seconds", "backoff_millis"],
-        ] {
-            let accounts = json!({allow: true, "passwords": {ttl: 15}, "database": {backoff: 100}});
-            let cluster = cluster(json!({"config": {"inline": {"accounts": accounts}}}))?;
-            let text = render(&cluster, &surroundings())?;
-            // Rewriting a key would restart existing clusters and break older node images.
-            for key in [allow, ttl, backoff] {
-                assert!(text.contains(key), "{text}");
-            }
-            let config: NodeConfig = toml::from_str(&text)?;
-            assert!(config.accounts.strangers_may_write);
-            assert_eq!(config.accounts.passwords.remembered_seconds, 15);
-            assert_eq!(config.accounts.database.rest_millis, 100);
-        }
+    fn renamed_key_is_refused_with_its_new_name() -> anyhow::Result<()> {
+        let cluster = cluster(json!({"config": {"inline": {"accounts": {"strangers_may_write": true}}}}))?;
+        let error = render(&cluster, &surroundings()).unwrap_err().to_string();
+        assert!(error.contains("accounts.allow_non_friend_messages"), "{error}");
         Ok(())
     }
 

@@ -67,7 +67,7 @@ impl AccessControl {
         }
         let tenant = tenant_for(&self.runtime, from).await?;
         let own = tenant.and_then(|tenant| config.tenants.find(tenant.as_str())?.allow_non_friend_messages);
-        Ok(own.unwrap_or(config.accounts.strangers_may_write))
+        Ok(own.unwrap_or(config.accounts.allow_non_friend_messages))
     }
 
     /// A database error counts as `false`: a friend's burn is retried later and must not fail here.

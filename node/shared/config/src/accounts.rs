@@ -27,9 +27,8 @@ pub struct Accounts {
     /// a JWT issuer and an external user database create accounts in every mode.
     pub registration: Registration,
     /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream
-    /// tim). Blocks and room membership are still enforced. Alias: `strangers_may_write`.
-    #[serde(rename = "allow_non_friend_messages", alias = "strangers_may_write")]
-    pub strangers_may_write: bool,
+    /// tim). Blocks and room membership are still enforced.
+    pub allow_non_friend_messages: bool,
     /// The people and rooms that users can reach. With `assigned`, they create and join no rooms and send no
     /// friend requests. They see and message only the members of their rooms, and the friends that the admin
     /// API has added. With `everyone`, only the other settings restrict them.
@@ -147,9 +146,8 @@ pub struct Passwords {
     /// node caches twice as many again for clients that reconnect to other nodes. 0 disables the cache.
     pub remembered_max: u32,
     /// Lifetime of a cached credential, in seconds. Renewed while the account has a session on the node that
-    /// verified it. Alias: `remembered_seconds`.
-    #[serde(rename = "cache_ttl_seconds", alias = "remembered_seconds")]
-    pub remembered_seconds: u64,
+    /// verified it.
+    pub cache_ttl_seconds: u64,
 }
 
 impl Default for Accounts {
@@ -161,7 +159,7 @@ impl Default for Accounts {
             ids: AccountIds::default(),
             users: Users::default(),
             registration: Registration::default(),
-            strangers_may_write: false,
+            allow_non_friend_messages: false,
             reach: Reach::default(),
             password_login: true,
             self_deletion: true,
@@ -186,7 +184,7 @@ impl Default for Passwords {
             workers: 1,
             queue_max: 1_024,
             remembered_max: 20_000,
-            remembered_seconds: 600,
+            cache_ttl_seconds: 600,
         }
     }
 }
@@ -280,7 +278,7 @@ impl Accounts {
         )?;
         LoadError::in_range(
             "accounts.passwords.cache_ttl_seconds",
-            passwords.remembered_seconds,
+            passwords.cache_ttl_seconds,
             1..=86_400,
         )
     }

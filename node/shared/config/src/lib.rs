@@ -75,7 +75,7 @@ pub use identity::Identity;
 pub use json_web_tokens::{JsonWebTokens, JwtAlgorithm};
 pub use limits::Limits;
 pub use listeners::{CertificateFiles, Listener, Listeners, ServerApi};
-pub use load::{LoadError, environment_prefix, load, merge, salvage};
+pub use load::{LoadError, advice_on_removed, environment_prefix, load, merge, salvage};
 pub use login_callback::LoginCallback;
 pub use mailboxes::Mailboxes;
 pub use membership::Membership;
@@ -235,19 +235,7 @@ impl NodeConfig {
         shown.admin.hide_secrets();
         shown.send_hook.hide_secrets();
         shown.tenants.hide_secrets();
-        // Scripts read this output, so renamed keys keep their released names.
-        let mut table = toml::Value::try_from(&shown)?;
-        for (path, released, name) in load::ALIASES {
-            let section = path
-                .split('.')
-                .try_fold(&mut table, |value, key| value.get_mut(key));
-            if let Some(toml::Value::Table(section)) = section
-                && let Some(value) = section.remove(name)
-            {
-                section.insert(released.to_owned(), value);
-            }
-        }
-        toml::to_string_pretty(&table)
+        toml::to_string_pretty(&toml::Value::try_from(&shown)?)
     }
 }
 

@@ -15,13 +15,16 @@ use std::path::{Path, PathBuf};
 use tim_catalogue::{Cause, Report, configuration};
 use toml::de::DeValue;
 
-/// Renamed keys as (section, alias, current name). Each field also has a serde alias, for callers that
-/// deserialise a single document.
-pub(crate) const ALIASES: [(&str, &str, &str); 3] = [
-    ("accounts", "strangers_may_write", "allow_non_friend_messages"),
-    ("accounts.passwords", "remembered_seconds", "cache_ttl_seconds"),
-    ("accounts.database", "rest_millis", "backoff_millis"),
-];
+/// Returns the advice for a removed key that the most similar valid key would not lead to. `key` is its full
+/// path.
+pub fn advice_on_removed(key: &str) -> Option<&'static str> {
+    match key {
+        "accounts.strangers_may_write" => Some("rename it to accounts.allow_non_friend_messages"),
+        "accounts.passwords.remembered_seconds" => Some("rename it to accounts.passwords.cache_ttl_seconds"),
+        "accounts.database.rest_millis" => Some("rename it to accounts.database.backoff_millis"),
+        _ => None,
+    }
+}
 
 /// Prefix of the variables that override keys: `TIM_STORAGE__CONNECTIONS_MAX=4`.
 pub fn environment_prefix() -> &'static str {
@@ -130,14 +133,13 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
     let mut trees = Vec::new();
     for file in files {
         let (content, tree) = read(file)?;
-        trees.push(resolve_aliases(tree));
+        trees.push(tree);
         sources.push((file.as_path(), content));
     }
-    let mut tree = Dict::new();
+    let mut overrides = Dict::new();
     for variable in &variables {
-        insert(&mut tree, &variable.keys, variable.value.clone());
+        insert(&mut overrides, &variable.keys, variable.value.clone());
     }
-    let overrides = resolve_aliases(tree);
     let extract = |profile: Profile| {
         let mut figment = defaults.clone().merge(Serialized::defaults(profile.defaults()));
         for tree in &trees {
@@ -160,30 +162,6 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
     }
     crate::secrets::attach(&mut config, environment);
     Ok(config)
-}
-
-/// Renames aliases in one source, so that it overrides earlier sources whichever name they use.
-/// A source that sets both names is left unchanged and is rejected later as a duplicate field.
-fn resolve_aliases(mut source: Dict) -> Dict {
-    for (path, alias, name) in ALIASES {
-        let Some(section) = path.split('.').try_fold(&mut source, subsection) else {
-            continue;
-        };
-        if section.contains_key(name) {
-            continue;
-        }
-        if let Some(value) = section.remove(alias) {
-            section.insert(name.to_owned(), value);
-        }
-    }
-    source
-}
-
-fn subsection<'a>(parent: &'a mut Dict, name: &str) -> Option<&'a mut Dict> {
-    match parent.get_mut(name) {
-        Some(Value::Dict(_, section)) => Some(section),
-        _ => None,
-    }
 }
 
 /// Returns a file's text and its parsed form.
@@ -215,20 +193,11 @@ fn read_variables<'a>(environment: &'a BTreeMap<String, String>, defaults: &Figm
         if keys.len() < 2 || keys.iter().any(String::is_empty) {
             continue;
         }
-        let key = current_name(&keys);
+        let key = keys.join(".");
         let value = variables::parse(&key, value, defaults.find_value(&key).ok().as_ref());
         found.push(Variable { name, keys, value });
     }
     found
-}
-
-/// Joins a key's parts and resolves an alias.
-fn current_name(keys: &[String]) -> String {
-    let key = keys.join(".");
-    let renamed = ALIASES
-        .iter()
-        .find(|(section, alias, _)| key == format!("{section}.{alias}"));
-    renamed.map_or(key, |(section, _, name)| format!("{section}.{name}"))
 }
 
 /// Returns the variable, or the file and line, of the last source that sets the key at fault.
@@ -241,7 +210,7 @@ fn place_of(error: &figment::Error, files: &[(&Path, String)], variables: &[Vari
     }
     let key = format!("{}.", path.join("."));
     let sets_key = |variable: &&Variable<'_>| {
-        let own = format!("{}.", current_name(&variable.keys));
+        let own = format!("{}.", variable.keys.join("."));
         own.starts_with(&key) || key.starts_with(&own)
     };
     if let Some(variable) = variables.iter().find(sets_key).filter(|_| !path.is_empty()) {
@@ -309,7 +278,11 @@ fn explain(error: &figment::Error, place: &str) -> LoadError {
             let nearest = valid.iter().max_by(|left, right| {
                 strsim::jaro_winkler(left, field).total_cmp(&strsim::jaro_winkler(right, field))
             });
-            let hint = nearest.map_or_else(String::new, |name| format!("; did you mean {}?", full(name)));
+            let hint = match (advice_on_removed(&full(field)), nearest) {
+                (Some(advice), _) => format!("; {advice}"),
+                (None, Some(name)) => format!("; did you mean {}?", full(name)),
+                (None, None) => String::new(),
+            };
             LoadError::new(
                 &configuration::UNKNOWN_FIELD,
                 format!(

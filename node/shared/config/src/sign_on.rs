@@ -4,8 +4,6 @@ use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
 const LABEL_CHARACTERS_MAX: usize = 60;
-/// Each one lengthens the page's content security policy.
-const ORIGINS_MAX: u64 = 8;
 pub(crate) const SECURE: &str = "http:// only for localhost and 127.0.0.1";
 /// The parameters of an authorization request that the node sets.
 const OWN_PARAMETERS: [&str; 9] = [
@@ -40,9 +38,6 @@ pub struct SignOn {
     /// Further parameters of the authorization request, as a query string such as
     /// `prompt=consent&audience=chat`.
     pub parameters: String,
-    /// Origins of the provider's token, user info and revocation endpoints, if they differ from the issuer's.
-    /// At most 8. Only a chat page of 0.5.0 calls them, during an upgrade.
-    pub extra_origins: Vec<String>,
 }
 
 impl Default for SignOn {
@@ -54,7 +49,6 @@ impl Default for SignOn {
             scope: "openid profile offline_access".to_owned(),
             name_claim: "name".to_owned(),
             parameters: String::new(),
-            extra_origins: Vec::new(),
         }
     }
 }
@@ -64,13 +58,6 @@ impl SignOn {
     #[must_use]
     pub fn is_enabled(&self) -> bool {
         !self.client_id.is_empty()
-    }
-
-    /// Returns the origins that the page may call. They are safe to put into a header.
-    #[must_use]
-    pub fn origins<'a>(&'a self, issuer: &'a str) -> Vec<&'a str> {
-        let urls = std::iter::once(issuer).chain(self.extra_origins.iter().map(String::as_str));
-        urls.filter_map(secure_origin).collect()
     }
 
     /// `domain` is empty for the cluster's issuer.
@@ -102,21 +89,6 @@ impl SignOn {
         if !is_page(&self.redirect_url, &page) {
             let valid = format!("the chat page's URL, https://HOST{page}; {SECURE}");
             return Err(invalid("redirect_url", &self.redirect_url, &valid));
-        }
-        let count = self.extra_origins.len() as u64;
-        LoadError::in_range(
-            "the length of accounts.jwt.sign_on.extra_origins",
-            count,
-            0..=ORIGINS_MAX,
-        )?;
-        for origin in &self.extra_origins {
-            if secure_origin(origin) != Some(origin.trim_end_matches('/')) {
-                return Err(invalid(
-                    "extra_origins",
-                    origin,
-                    &format!("https://HOST without a path; {SECURE}"),
-                ));
-            }
         }
         validate_texts("accounts.jwt.sign_on", &self.label, &self.scope, &self.parameters)
     }
@@ -233,8 +205,6 @@ mod tests {
             "label = \"a\\nb\"",
             "parameters = 'state=1'",
             "parameters = '?prompt=consent'",
-            "extra_origins = ['https://a.example/token']",
-            "extra_origins = ['https://a;script-src']",
         ] {
             let error = with(line).validate(ISSUER, "").unwrap_err().to_string();
             let key = format!("accounts.jwt.sign_on.{}", line.split(' ').next().unwrap());
@@ -258,14 +228,5 @@ mod tests {
         assert!(own.validate(ISSUER, "").is_err());
         let error = with("").validate(ISSUER, "r&d").unwrap_err().to_string();
         assert!(error.contains("/chat?tenant=r%26d"), "{error}");
-    }
-
-    #[test]
-    fn origins_have_no_path() {
-        let config = with("extra_origins = ['https://a.example:8443/']");
-        assert_eq!(
-            config.origins(ISSUER),
-            ["https://id.example.org", "https://a.example:8443"]
-        );
     }
 }

@@ -47,64 +47,24 @@ fn default_pools_fit_a_default_postgresql_and_a_configured_size_holds() {
     assert_eq!(storage.connections_per_node(16), 40);
 }
 
-const OLD_KEYS: [&str; 3] = [
-    "accounts.strangers_may_write",
-    "accounts.passwords.remembered_seconds",
-    "accounts.database.rest_millis",
-];
-const NEW_KEYS: [&str; 3] = [
-    "accounts.allow_non_friend_messages",
-    "accounts.passwords.cache_ttl_seconds",
-    "accounts.database.backoff_millis",
-];
-
-fn renamed_toml([allow, ttl, backoff]: [&str; 3], flag: bool, number: u64) -> String {
-    format!("{allow} = {flag}\n{ttl} = {number}\n{backoff} = {number}\n")
-}
-
-fn renamed_values(files: &[PathBuf], environment: &BTreeMap<String, String>) -> (bool, u64, u64) {
-    let accounts = merge(files, environment).unwrap().accounts;
-    (
-        accounts.strangers_may_write,
-        accounts.passwords.remembered_seconds,
-        accounts.database.rest_millis,
-    )
-}
-
 #[test]
-fn renamed_keys_override_earlier_sources_under_either_name() {
-    for earlier in [OLD_KEYS, NEW_KEYS] {
-        for later in [OLD_KEYS, NEW_KEYS] {
-            let (_first, mut files) = file(&renamed_toml(earlier, true, 11));
-            assert_eq!(renamed_values(&files, &BTreeMap::new()), (true, 11, 11));
-
-            let names = later.map(|key| format!("TIM_{}", key.replace('.', "__").to_uppercase()));
-            let values = ["false", "22", "23"].map(String::from);
-            let environment: BTreeMap<_, _> = names.into_iter().zip(values).collect();
-            assert_eq!(renamed_values(&files, &environment), (false, 22, 23));
-
-            let (_second, more) = file(&renamed_toml(later, false, 33));
-            files.extend(more);
-            assert_eq!(renamed_values(&files, &BTreeMap::new()), (false, 33, 33));
+fn renamed_key_is_refused_with_its_new_name() {
+    let dump = NodeConfig::default().dump().unwrap();
+    for (section, old, new) in [
+        ("accounts", "strangers_may_write", "allow_non_friend_messages"),
+        ("accounts.passwords", "remembered_seconds", "cache_ttl_seconds"),
+        ("accounts.database", "rest_millis", "backoff_millis"),
+    ] {
+        let variable = format!("TIM_{section}.{old}").replace('.', "__").to_uppercase();
+        let in_variable = merge(&[], &[(variable, "1".to_owned())].into()).unwrap_err();
+        for message in [error_of(&format!("{section}.{old} = 1")), in_variable.to_string()] {
+            assert!(message.starts_with("TIM-C101 "), "{message}");
+            assert!(
+                message.contains(&format!("rename it to {section}.{new}")),
+                "{message}"
+            );
         }
-    }
-}
-
-#[test]
-fn key_and_alias_in_one_source_are_rejected() {
-    let message = error_of("[accounts.database]\nrest_millis = 1\nbackoff_millis = 2\n");
-    assert!(message.contains("duplicate field `backoff_millis`"), "{message}");
-}
-
-#[cfg(feature = "schema")]
-#[test]
-fn reference_lists_aliases() {
-    let sections = reference::sections();
-    for (old, new) in OLD_KEYS.into_iter().zip(NEW_KEYS) {
-        let mut keys = sections.iter().flat_map(|section| &section.keys);
-        let key = keys.find(|key| key.path == new).unwrap();
-        let (_, alias) = old.rsplit_once('.').unwrap();
-        assert!(key.description.contains(alias), "{key:?}");
+        assert!(dump.contains(new) && !dump.contains(old), "{dump}");
     }
 }
 

@@ -57,9 +57,8 @@ pub struct UserDatabase {
     pub rows_max: u32,
     /// Cache lifetime for results about a pair of accounts or a room's members, in milliseconds.
     pub remembered_millis: u64,
-    /// Time for which queries are suspended after a database failure, in milliseconds. Alias: `rest_millis`.
-    #[serde(rename = "backoff_millis", alias = "rest_millis")]
-    pub rest_millis: u64,
+    /// Time for which queries are suspended after a database failure, in milliseconds.
+    pub backoff_millis: u64,
 }
 
 impl Default for UserDatabase {
@@ -77,7 +76,7 @@ impl Default for UserDatabase {
             requests_max: 256,
             rows_max: 10_000,
             remembered_millis: 10_000,
-            rest_millis: 1_000,
+            backoff_millis: 1_000,
         }
     }
 }
@@ -142,7 +141,11 @@ impl UserDatabase {
                 self.remembered_millis,
                 0..=600_000,
             ),
-            ("accounts.database.backoff_millis", self.rest_millis, 0..=60_000),
+            (
+                "accounts.database.backoff_millis",
+                self.backoff_millis,
+                0..=60_000,
+            ),
         ] {
             LoadError::in_range(key, value, valid)?;
         }

@@ -45,7 +45,7 @@ async fn people(operators: &Operators, id_type: &str, rows: &[String]) {
 async fn node(operators: &Operators, statements: &str) -> TestCluster {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     let section = operators.configuration(&cluster, statements);
-    cluster.extra = section.replace("rest_millis = 100", "rest_millis = 60000") + MANY_SESSIONS;
+    cluster.extra = section.replace("backoff_millis = 100", "backoff_millis = 60000") + MANY_SESSIONS;
     cluster.run_all().await;
     cluster
 }

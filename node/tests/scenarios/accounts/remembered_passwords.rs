@@ -169,7 +169,7 @@ async fn new_owners_get_the_tags_of_open_sessions() {
 #[ignore = "slow"]
 async fn tag_of_an_open_session_does_not_expire() {
     let mut cluster = TestCluster::prepare(3, &["d0"]);
-    cluster.passwords = "remembered_seconds = 15\n".to_owned();
+    cluster.passwords = "cache_ttl_seconds = 15\n".to_owned();
     let cluster = cluster.run_for_many_devices().await;
     let mut registered = 0;
     let mut kept_elsewhere = None;

@@ -513,7 +513,8 @@ async fn upstream_hashes_are_imported_and_replaced_at_login() {
 
 #[tim_macros::scenario]
 async fn non_friends_can_write_if_configured() {
-    let cluster = TestCluster::start_with(2, &["d0", "d1"], "[accounts]\nstrangers_may_write = true\n").await;
+    let cluster =
+        TestCluster::start_with(2, &["d0", "d1"], "[accounts]\nallow_non_friend_messages = true\n").await;
     let anna_id = cluster.register(0, "anna").await;
     let otto_id = cluster.register(1, "otto").await;
     let mut anna = cluster.login(0, "anna").await;

@@ -229,7 +229,7 @@ async fn addresses_are_kept_apart_from_local_accounts_and_end_with_their_owner()
     std::fs::write(&file, lines).unwrap();
     // With this policy, local accounts need no friendship.
     net[ALPHA].extra = format!(
-        "[accounts]\nids = \"names\"\nstrangers_may_write = true\n[admin]\ntokens_file = \"{}\"\n",
+        "[accounts]\nids = \"names\"\nallow_non_friend_messages = true\n[admin]\ntokens_file = \"{}\"\n",
         file.display()
     );
     net.run_all().await;

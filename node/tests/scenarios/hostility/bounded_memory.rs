@@ -173,7 +173,7 @@ async fn is_refused(sender: &mut Raw, command: Command) -> bool {
 async fn messages_queued_for_a_database_stay_within_the_documented_memory() {
     const LIMIT_MIB: usize = 16;
     let extra = format!(
-        "[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\nsubmitted_bytes_per_node_max = {}\n[accounts]\nstrangers_may_write = true\n",
+        "[limits]\nframe_bytes_max = {FRAME_BYTES_MAX}\nsubmitted_bytes_per_node_max = {}\n[accounts]\nallow_non_friend_messages = true\n",
         LIMIT_MIB << 20
     );
     let cluster = TestCluster::start_with(1, &["d0"], &extra).await;

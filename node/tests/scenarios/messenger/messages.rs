@@ -57,7 +57,7 @@ impl Person {
 
 impl Scene {
     async fn start() -> Self {
-        let admin = Administered::start_steady(2, "[accounts]\nstrangers_may_write = true").await;
+        let admin = Administered::start_steady(2, "[accounts]\nallow_non_friend_messages = true").await;
         let [first, second] = [0, 1].map(|node| admin.cluster.port(node));
         let alice = Person {
             id: admin.register("alice").await,

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 const DEVICES: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
 const CONFIG: &str = "request_timeout_millis = 2000
 [accounts]
-strangers_may_write = true
+allow_non_friend_messages = true
 [streamed_messages]
 message_bytes_max = 200
 idle_timeout_seconds = 5

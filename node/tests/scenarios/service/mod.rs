@@ -173,7 +173,8 @@ async fn users_need_friendship_and_their_messages_need_no_lookup() {
 #[tim_macros::scenario]
 async fn administrators_and_policies_replace_friendship_but_not_a_block() {
     for has_policy in [false, true] {
-        let (service, _node) = start_with(|config| config.accounts.strangers_may_write = has_policy).await;
+        let (service, _node) =
+            start_with(|config| config.accounts.allow_non_friend_messages = has_policy).await;
         let alice = user(&service, "alice").await;
         let bob = user(&service, "bob").await;
         let sender = if has_policy {

@@ -66,7 +66,8 @@ async fn backlog(service: &Service, cluster: &TestCluster) -> Vec<String> {
 
 #[tim_macros::scenario]
 async fn login_skips_cleared_messages_and_those_of_a_cancelled_room() {
-    let (service, (_node, cluster)) = start_with(|config| config.accounts.strangers_may_write = true).await;
+    let (service, (_node, cluster)) =
+        start_with(|config| config.accounts.allow_non_friend_messages = true).await;
     cluster.register(0, "alice").await;
     let alice = Principal::administered(AccountId::new("alice").unwrap(), None);
     let bob = user(&service, "bob").await;
@@ -90,7 +91,7 @@ async fn login_skips_cleared_messages_and_those_of_a_cancelled_room() {
 
 #[tim_macros::scenario]
 async fn export_skips_what_both_accounts_have_cleared() {
-    let (service, _node) = start_with(|config| config.accounts.strangers_may_write = true).await;
+    let (service, _node) = start_with(|config| config.accounts.allow_non_friend_messages = true).await;
     let alice = user(&service, "alice").await;
     let bob = user(&service, "bob").await;
     let to_alice = Chat::Peer(alice.account.clone());

@@ -151,10 +151,9 @@ pub struct BenchArguments {
     /// In the reconnect workload, count a session as restored once it has also synced its conversation list
     #[arg(long)]
     pub sync_lists: bool,
-    /// Unauthenticated connections to hold open during the run (alias: --strangers)
+    /// Unauthenticated connections to hold open during the run
     #[arg(
         long = "unauthenticated",
-        alias = "strangers",
         default_value_t = 0,
         value_name = "N",
         value_parser = clap::value_parser!(u32).range(0..=60_000)

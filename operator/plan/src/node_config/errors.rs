@@ -18,6 +18,9 @@ pub(super) fn path(error: &Error) -> String {
 pub(super) fn unknown_key(error: &Error) -> Option<String> {
     let (key, expected) = error.message().strip_prefix("unknown field `")?.split_once('`')?;
     let section = path(error);
+    if let Some(advice) = tim_config::advice_on_removed(&format!("{section}.{key}")) {
+        return Some(format!("unknown field `{key}` in {section}; {advice}"));
+    }
     let mut hint = did_you_mean(&section, key, expected.split('`').skip(1).step_by(2));
     if hint.is_empty() && !section.is_empty() {
         hint = format!(" in {section}");

@@ -45,7 +45,7 @@ pub struct PasswordCache {
 impl PasswordCache {
     pub fn new(config: &Passwords, key: hmac::Key) -> Self {
         let count_max = u64::from(config.remembered_max);
-        let lifetime = Duration::from_secs(config.remembered_seconds);
+        let lifetime = Duration::from_secs(config.cache_ttl_seconds);
         Self {
             key,
             lifetime,

@@ -1,8 +1,8 @@
 //! The external user database, which is queried with configured SQL statements.
 //!
 //! At most `requests_max` statements run or wait at once. After a failure, requests fail fast with a
-//! temporary error for `rest_millis`, which protects a database that is down. An unusable row or parameter is
-//! not such a failure, and affects only its own request.
+//! temporary error for `backoff_millis`, which protects a database that is down. An unusable row or parameter
+//! is not such a failure, and affects only its own request.
 
 use super::Found;
 use super::lists::TooLarge;
@@ -365,7 +365,7 @@ impl ExternalDatabase {
     }
 
     fn failed(&self, reason: &str) -> Error {
-        *self.backoff_until.lock() = Some(Instant::now() + Duration::from_millis(self.config.rest_millis));
+        *self.backoff_until.lock() = Some(Instant::now() + Duration::from_millis(self.config.backoff_millis));
         let report = Report::new(
             &causes::USER_DATABASE_FAILS,
             format!("accounts.database: {reason}"),

@@ -70,9 +70,9 @@ impl Users {
         match config.accounts.users {
             tim_config::Users::Own => {
                 let mut tenants = config.tenants.list.iter();
-                let strangers_may_write = config.accounts.strangers_may_write
+                let allow_non_friend_messages = config.accounts.allow_non_friend_messages
                     || tenants.any(|tenant| tenant.allow_non_friend_messages == Some(true));
-                Self::Own(strangers_may_write.then(|| Permissions::kept(PERMISSION_TTL)))
+                Self::Own(allow_non_friend_messages.then(|| Permissions::kept(PERMISSION_TTL)))
             }
             tim_config::Users::Anyone => {
                 tracing::warn!(

@@ -1,6 +1,6 @@
 //! Reads the valid part of a configuration that may have mistakes.
 
-use super::{insert, read_variables, resolve_aliases};
+use super::{insert, read_variables};
 use crate::NodeConfig;
 use figment::Figment;
 use figment::providers::Serialized;
@@ -20,7 +20,7 @@ pub fn salvage(texts: &[String], environment: &BTreeMap<String, String>) -> Node
     }
     let trees = texts.iter().filter_map(|text| toml::from_str::<Dict>(text).ok());
     for tree in trees.chain([overrides]) {
-        figment = figment.merge(Serialized::defaults(resolve_aliases(tree)));
+        figment = figment.merge(Serialized::defaults(tree));
     }
     let mut tree = figment.find_value("").unwrap_or_else(|_| Dict::new().into());
     for _ in 0..=MISTAKES_MAX {

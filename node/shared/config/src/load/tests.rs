@@ -48,7 +48,7 @@ fn variables_of_text_keys_are_taken_as_text() {
 fn variables_of_other_keys_accept_common_spellings() {
     let variables = [
         ("TIM_TELEMETRY__LOG_JSON", "False"),
-        ("TIM_ACCOUNTS__STRANGERS_MAY_WRITE", "1"),
+        ("TIM_ACCOUNTS__ALLOW_NON_FRIEND_MESSAGES", "1"),
         ("TIM_TELEMETRY__TRACE_RATIO", "1e-3"),
         ("TIM_MEMBERSHIP__SEEDS", "[::1]:5083, b:5083"),
         ("TIM_STORAGE__DATABASES", "[0, 01]"),
@@ -57,7 +57,7 @@ fn variables_of_other_keys_accept_common_spellings() {
         ("TIM_WEBHOOKS__EVENTS", ""),
     ];
     let config = merged(&[], &variables).unwrap();
-    assert!(!config.telemetry.log_json && config.accounts.strangers_may_write);
+    assert!(!config.telemetry.log_json && config.accounts.allow_non_friend_messages);
     assert_eq!(config.telemetry.trace_ratio, 0.001);
     assert_eq!(config.membership.seeds, ["[::1]:5083", "b:5083"]);
     assert_eq!(config.storage.databases, ["0", "01"]);
