@@ -14,8 +14,8 @@ import {
 import type { Tab } from "../support/tab.ts";
 import { addressOf, choose, hasReceipt, histories, logIn, pick, press, reload, say } from "./steps.ts";
 
-/** The section of 0.5.0, for the tenant `bank`. Only the access token has its audience. */
-const releasedSection = (issuer: string, page: string) => `
+/** The tenant `bank` has a JWT issuer that is also its provider. Only the access token has that audience. */
+const tenantSections = (issuer: string, page: string) => `
   [tenants]
   enabled = true
   [[tenants.list]]
@@ -29,9 +29,13 @@ const releasedSection = (issuer: string, page: string) => `
   audience = "${RESOURCE}"
   algorithms = ["RS256"]
   jwks_url = "${issuer}/jwks"
-  sign_on.client_id = "public"
-  sign_on.redirect_url = "${page}?tenant=bank"
-  sign_on.parameters = "resource=${RESOURCE}"\n`;
+  [[accounts.providers]]
+  id = "default"
+  tenant = "bank"
+  issuer = "${issuer}"
+  client_id = "public"
+  redirect_url = "${page}?tenant=bank"
+  parameters = "resource=${RESOURCE}"\n`;
 
 const test = base.extend<{ partner: TestProvider }>({
   partner: async ({ front }, use) => {
@@ -77,7 +81,7 @@ const test = base.extend<{ partner: TestProvider }>({
         redirect_url: `${wrong.redirect_url}&provider=path`,
       }),
     ];
-    return use({ admin: true, config: entries.join("") + releasedSection(issuer, page) });
+    return use({ admin: true, config: entries.join("") + tenantSections(issuer, page) });
   },
 });
 

@@ -53,8 +53,6 @@ function configuration(clients: Record<string, ProviderClient>, users: Map<strin
     claims: { openid: ["sub"], profile: ["name", "groups"], email: ["email"] },
     pkce: { required: () => true },
     ttl: { AccessToken: 3600, Grant: 3600, IdToken: 3600, Interaction: 3600, RefreshToken: 3600, Session: 3600 },
-    // The client of a `sign_on` section is registered for a browser.
-    clientBasedCORS: (_context, _origin, client) => !client.clientSecret,
     // Like Keycloak's, they end with the session.
     issueRefreshToken: () => true,
     findAccount(_, sub) {

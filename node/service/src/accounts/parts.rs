@@ -153,7 +153,6 @@ impl Accounts {
             runtime: Arc::clone(runtime),
             users: Arc::clone(&users),
             grants: Arc::clone(&grants),
-            issuers: Arc::clone(&issuers),
             limits: Arc::clone(&limits),
             profiles: Arc::clone(&profiles),
             endings: Arc::clone(&endings),

@@ -245,7 +245,6 @@ impl Accounts {
         }
         self.database.validate(self.users)?;
         self.jwt.validate(self.ids)?;
-        self.jwt.sign_on.validate(&self.jwt.issuer, "")?;
         self.callback.validate()?;
         let lifetime = self.device_credential_seconds;
         LoadError::in_range("accounts.device_credential_seconds", lifetime, 0..=315_360_000)?;

@@ -1,7 +1,7 @@
 //! Login with JSON Web Tokens from an external issuer.
 
 use crate::secrets::{Inbound, Revocations};
-use crate::{AccountIds, LoadError, RequiredClaims, SignOn};
+use crate::{AccountIds, LoadError, RequiredClaims};
 use serde::{Deserialize, Serialize};
 
 /// How a JSON Web Token is signed.
@@ -85,8 +85,6 @@ pub struct JsonWebTokens {
     pub refresh_seconds: u64,
     /// Time for which cached keys stay valid when refreshes fail, in seconds.
     pub keys_max_age_seconds: u64,
-    /// Single sign-on on the chat page.
-    pub sign_on: SignOn,
 }
 
 impl Default for JsonWebTokens {
@@ -109,7 +107,6 @@ impl Default for JsonWebTokens {
             leeway_seconds: 30,
             refresh_seconds: 600,
             keys_max_age_seconds: 86_400,
-            sign_on: SignOn::default(),
         }
     }
 }
@@ -159,11 +156,6 @@ impl JsonWebTokens {
                 &format!("{sources} of them"),
                 valid,
             ));
-        }
-        if secret && self.sign_on.is_enabled() {
-            let valid =
-                "\"\" with single sign-on, whose provider publishes its keys; set accounts.jwt.jwks_url";
-            return Err(LoadError::invalid("accounts.jwt.secret_file", "…", valid));
         }
         let url = &self.jwks_url;
         if published[0] && !crate::webhooks::is_address(url) {

@@ -92,7 +92,6 @@ pub use search::Search;
 pub use security::{Profile, Security};
 pub use send_hook::*;
 pub use sessions::{Cursors, Sessions};
-pub use sign_on::SignOn;
 pub use storage::Storage;
 pub use streamed_messages::StreamedMessages;
 pub use telemetry::Telemetry;

@@ -22,6 +22,11 @@ pub fn advice_on_removed(key: &str) -> Option<&'static str> {
         "accounts.strangers_may_write" => Some("rename it to accounts.allow_non_friend_messages"),
         "accounts.passwords.remembered_seconds" => Some("rename it to accounts.passwords.cache_ttl_seconds"),
         "accounts.database.rest_millis" => Some("rename it to accounts.database.backoff_millis"),
+        // A tenant's JWT section had it too.
+        _ if key.ends_with(".jwt.sign_on") => Some(
+            "move its keys to an entry of accounts.providers with id = \"default\" and this section's issuer, \
+             account_claim and required_claims, as docs/how-to/sign-on.md shows",
+        ),
         _ => None,
     }
 }

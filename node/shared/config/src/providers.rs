@@ -70,9 +70,6 @@ pub struct Provider {
     /// Lets administrators sign on to the console.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub console: Option<ConsoleSignOn>,
-    /// The key of the JWT section whose `sign_on` table this stands for.
-    #[serde(skip)]
-    pub jwt_section: Option<String>,
 }
 
 impl Default for Provider {
@@ -102,58 +99,25 @@ impl Default for Provider {
             outage_seconds: 86_400,
             single_refresh_token: false,
             console: None,
-            jwt_section: None,
         }
     }
 }
 
 impl Provider {
-    fn of_section(section: String, tenant: &str, jwt: &JsonWebTokens) -> Self {
-        let table = jwt.sign_on.clone();
-        Self {
-            id: "default".to_owned(),
-            tenant: tenant.to_owned(),
-            label: table.label,
-            issuer: jwt.issuer.clone(),
-            client_id: table.client_id,
-            redirect_url: table.redirect_url,
-            scope: table.scope,
-            parameters: table.parameters,
-            account_claim: jwt.account_claim.clone(),
-            name_claim: table.name_claim,
-            required_claims: jwt.required_claims.clone(),
-            create_accounts: jwt.create_accounts,
-            return_after_deletion: false,
-            jwt_section: Some(section),
-            ..Self::default()
-        }
-    }
-
     /// Returns its name in errors and in the status.
     #[must_use]
     pub fn section(&self) -> String {
-        match &self.jwt_section {
-            Some(section) => format!("{section}.sign_on"),
-            None if self.tenant.is_empty() => format!("accounts.providers.{}", self.id),
-            None => format!("accounts.providers.{}@{}", self.id, self.tenant),
+        if self.tenant.is_empty() {
+            format!("accounts.providers.{}", self.id)
+        } else {
+            format!("accounts.providers.{}@{}", self.id, self.tenant)
         }
     }
 
     /// Returns the full name of one of its keys.
     #[must_use]
     pub fn setting(&self, key: &str) -> String {
-        match (&self.jwt_section, key) {
-            (
-                Some(section),
-                "issuer" | "audience" | "jwks_url" | "account_claim" | "required_claims" | "create_accounts",
-            ) => {
-                format!("{section}.{key}")
-            }
-            (Some(_), "client_secret_file" | "app_redirect_urls" | "return_after_deletion") => {
-                format!("accounts.providers.{key}")
-            }
-            _ => format!("{}.{key}", self.section()),
-        }
+        format!("{}.{key}", self.section())
     }
 
     /// Returns whether the provider may redirect to a URL. An app on loopback chooses its port (RFC 8252,
@@ -324,13 +288,8 @@ pub(crate) fn validate_claims(key: &str, claims: &RequiredClaims) -> Result<(), 
 }
 
 pub(crate) fn validate(config: &NodeConfig) -> Result<(), LoadError> {
-    let all = config.providers();
-    for (index, provider) in all
-        .iter()
-        .enumerate()
-        .rev()
-        .filter(|(_, one)| one.jwt_section.is_none())
-    {
+    let all = &config.accounts.providers;
+    for (index, provider) in all.iter().enumerate().rev() {
         provider.validate(config)?;
         for other in all[..index].iter().chain(&all[index + 1..]) {
             provider.validate_beside(other)?;
@@ -340,30 +299,6 @@ pub(crate) fn validate(config: &NodeConfig) -> Result<(), LoadError> {
 }
 
 impl NodeConfig {
-    /// Returns the providers of the JWT sections' `sign_on` tables, and then those of `accounts.providers`.
-    #[must_use]
-    pub fn providers(&self) -> Vec<Provider> {
-        let mut all = Vec::new();
-        if self.accounts.jwt.sign_on.is_enabled() && self.own_issuer("").is_none() {
-            all.push(Provider::of_section(
-                "accounts.jwt".to_owned(),
-                "",
-                &self.accounts.jwt,
-            ));
-        }
-        for entry in &self.tenants.list {
-            if let Some(jwt) = entry.jwt.as_ref().filter(|jwt| jwt.sign_on.is_enabled()) {
-                all.push(Provider::of_section(
-                    format!("tenants.{}.jwt", entry.domain),
-                    &entry.domain,
-                    jwt,
-                ));
-            }
-        }
-        all.extend(self.accounts.providers.iter().cloned());
-        all
-    }
-
     /// Returns the JWT section whose tokens name the same users as a provider's, and so log in to the same
     /// accounts.
     #[must_use]
@@ -378,10 +313,7 @@ impl NodeConfig {
     #[must_use]
     pub fn revokes_authentications(&self) -> bool {
         let own = self.tenants.list.iter().filter_map(|entry| entry.jwt.as_ref());
-        !self.accounts.providers.is_empty()
-            || own
-                .chain([&self.accounts.jwt])
-                .any(|jwt| jwt.revocable || jwt.sign_on.is_enabled())
+        !self.accounts.providers.is_empty() || own.chain([&self.accounts.jwt]).any(|jwt| jwt.revocable)
     }
 
     /// Returns the JWT section with which a tenant replaces the cluster's.
@@ -417,7 +349,12 @@ mod tests {
             "id = 'Staff'",
             "tenant = 'unlisted'",
             "issuer = 'http://id.example.org'",
+            "issuer = 'https://a.example/.well-known/openid-configuration'",
             "client_id = ''",
+            "client_id = 'chat '",
+            "label = \"a\\nb\"",
+            "redirect_url = 'http://example.org/chat'",
+            "redirect_url = 'https://chat'",
             "redirect_url = 'https://example.org/chat?provider=other'",
             "app_redirect_urls = ['javascript:/a.b']",
             "app_redirect_urls = ['http://example.org/in']",
@@ -437,6 +374,17 @@ mod tests {
                 "{line}: {error}"
             );
         }
+    }
+
+    #[test]
+    fn each_tenant_has_its_own_redirect_url() {
+        let error = with("tenant = 'r&d'")
+            .validate_redirects()
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("/chat?tenant=r%26d"), "{error}");
+        let own = with("tenant = 'r&d'\nredirect_url = 'http://localhost:5080/chat?tenant=r%26d'");
+        own.validate_redirects().unwrap();
     }
 
     #[test]

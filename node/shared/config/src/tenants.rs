@@ -247,7 +247,6 @@ impl TenantSettings {
                 return Err(LoadError::invalid("jwt.domain_claim", &jwt.domain_claim, valid));
             }
             jwt.validate(accounts.ids)?;
-            jwt.sign_on.validate(&jwt.issuer, &self.domain)?;
         }
         if let Some(hook) = &self.send_hook {
             require("send_hook.url", !hook.url.is_empty(), hook)?;

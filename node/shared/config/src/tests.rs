@@ -69,6 +69,17 @@ fn renamed_key_is_refused_with_its_new_name() {
 }
 
 #[test]
+fn sign_on_table_is_refused_with_its_replacement() {
+    for section in [
+        "[accounts.jwt]",
+        "[[tenants.list]]\ndomain = 'shop'\n[tenants.list.jwt]",
+    ] {
+        let message = error_of(&format!("{section}\nsign_on.client_id = 'chat'"));
+        assert!(message.contains("an entry of accounts.providers"), "{message}");
+    }
+}
+
+#[test]
 fn an_unknown_key_is_refused_with_the_nearest_one() {
     let message = error_of(&format!("{SMALL}[sessions]\nping_timeout_second = 5\n"));
     assert!(message.starts_with("TIM-C101 "), "{message}");

@@ -341,23 +341,22 @@ async fn ban_and_delete(it: &Administered, account: &str, staff: &Provider, gues
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn released_settings_open_the_accounts_of_jwt_logins() {
+async fn provider_opens_the_accounts_of_its_issuers_jwt_logins() {
     let provider = Provider::start().await;
-    let table =
-        format!("allow_registration = true\nsign_on = {{ client_id = 'chat', redirect_url = '{PAGE}' }}");
-    let sections = provider.jwt_section(&table) + "[limits]\nfailed_logins_per_address_per_minute = 3\n";
-    let held = start(1, &format!("{sections}[upgrade]\nhold_feature_level = 4")).await;
-    let before = sign_on(&held.cluster, &provider, "alice", json!({})).await;
-    let expired = by_jwt(provider.token(&provider.authenticate("alice"), json!({"exp": 1})));
+    let sections = provider.jwt_section("allow_registration = true")
+        + &provider.entry("default", "")
+        + "[limits]\nfailed_logins_per_address_per_minute = 3\n";
+    let it = start(1, &sections).await;
+    let alice = provider.authenticate("alice");
+    let expired = by_jwt(provider.token(&alice, json!({"exp": 1})));
     for _ in 0..10 {
         assert_eq!(
-            held.cluster.try_login(0, &expired).await.err(),
+            it.cluster.try_login(0, &expired).await.err(),
             Some(4115),
             "it is no guess"
         );
     }
-    let (_, ack) = Raw::attempt(held.cluster.port(0), &by_jwt(text(&before, "token"))).await;
-    let it = start(1, &sections).await;
+    let (_, ack) = Raw::attempt(it.cluster.port(0), &by_jwt(provider.token(&alice, json!({})))).await;
     let after = sign_on(&it.cluster, &provider, "alice", json!({})).await;
     assert_eq!(Some(text(&after, "account")), ack.n);
     assert_eq!(log_in(&it.cluster, 0, &after).await.err(), None);

@@ -89,11 +89,6 @@ impl Grants {
             grants
                 .claims
                 .insert(grant.to_string(), jwt.required_claims.clone());
-            if jwt.sign_on.is_enabled() {
-                grants
-                    .logins
-                    .insert(format!("sign_on of {grant}"), hash(&jwt.sign_on.client_id));
-            }
         }
         for provider in &accounts.providers {
             let issuer = &provider.issuer;

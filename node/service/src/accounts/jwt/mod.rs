@@ -106,11 +106,6 @@ impl Tokens {
         }
     }
 
-    /// Returns whether a token claims this issuer and audience.
-    pub(crate) fn is_addressed_by(&self, token: &str) -> bool {
-        verify::Addressee::of(token).is(&self.config)
-    }
-
     /// Verifies a token's signature, issuer and audience, but not its times.
     pub(crate) async fn signed_claims(&self, token: &str) -> Result<Claims, Denied> {
         let header = verify::header(&self.config, token).map_err(wrong)?;

@@ -2,7 +2,7 @@
 
 use super::flow::{self, Flow, random_text};
 use super::provider::Provider;
-use super::{Failure, Kind, SignOn, observed, require_level};
+use super::{Failure, Kind, SignOn, observed};
 use crate::accounts::Requester;
 use crate::accounts::input::parameters;
 use serde::{Deserialize, Serialize};
@@ -58,9 +58,6 @@ async fn begin(sign_on: &SignOn, request: Begin, requester: Requester) -> Result
         .providers
         .named(&tenant, &request.provider.unwrap_or_default())?;
     let config = &provider.config;
-    if config.jwt_section.is_none() || request.link.is_some() {
-        require_level(&sign_on.runtime)?;
-    }
     let redirect_url = request
         .redirect_url
         .unwrap_or_else(|| config.redirect_url.clone());

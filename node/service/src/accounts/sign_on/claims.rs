@@ -5,7 +5,7 @@ use super::owners::is_reassignable;
 use super::provider::Provider;
 use super::{Failure, Kind, SignOn, audit};
 use crate::accounts::Requester;
-use crate::accounts::jwt::{self, Claims, Denied, claim_text, missing_claim};
+use crate::accounts::jwt::{self, Claims, claim_text, missing_claim};
 use crate::error::Error;
 use tim_core::device::sign_on::{Identity, Key};
 use tim_node_runtime::clock;
@@ -22,7 +22,7 @@ pub(super) struct User {
     pub(super) sub: String,
     /// The ID token's claims, completed from the user info.
     pub(super) claims: Claims,
-    /// The token that a JWT login would present.
+    /// The ID token.
     pub(super) token: String,
 }
 
@@ -52,13 +52,9 @@ async fn complete(
 ) -> Result<(), Failure> {
     let config = &provider.config;
     let required = provider.required_claims()?;
-    // With a `sign_on` table, the token alone decides, as it does for a JWT login.
-    let mut deciding = Vec::new();
-    if config.jwt_section.is_none() {
-        deciding.push(&config.account_claim);
-        deciding.extend(required.keys());
-        deciding.extend(config.console.as_ref().map(|console| &console.claim));
-    }
+    let mut deciding = vec![&config.account_claim];
+    deciding.extend(required.keys());
+    deciding.extend(config.console.as_ref().map(|console| &console.claim));
     let lacks = |claim: &String| !claim.is_empty() && !claims.mentions(claim);
     let lacks_flag = |claim: &String| FLAGGED_CLAIMS.contains(&claim.as_str()) && claims.lacks_flag(claim);
     let needs_claim = deciding.iter().copied().any(lacks);
@@ -133,9 +129,9 @@ impl SignOn {
         let mut claims = provider.verify(id_token).await?;
         let sub = check_id_token(provider, &claims, nonce)?;
         complete(provider, granted, &mut claims, &sub, nonce.is_some()).await?;
-        let admitted = self.admit_claims(provider, granted, id_token, &claims).await;
+        let admitted = self.admit_claims(provider, id_token, &claims).await;
         // A check's refusal is logged when its sign-on ends.
-        let (identity, token) = match admitted {
+        let identity = match admitted {
             Err(failure) if nonce.is_some() => return Err(audit::refused(provider, &claims, failure)),
             admitted => admitted?,
         };
@@ -143,25 +139,21 @@ impl SignOn {
             identity,
             sub,
             claims,
-            token,
+            token: id_token.clone(),
         })
     }
 
-    /// Returns the user's identity, and the token that a JWT login would present.
+    /// Returns the user's identity, if the required claims and the login callback admit the user.
     #[crate::boxed]
     async fn admit_claims(
         &self,
         provider: &Provider,
-        granted: &Granted,
         id_token: &str,
         claims: &Claims,
-    ) -> Result<(Identity, String), Failure> {
-        let (named, token) = match provider.config.jwt_section {
-            Some(_) => self.named_by_section(provider, granted).await?,
-            None => (named_by(provider, claims)?, id_token.to_owned()),
-        };
+    ) -> Result<Identity, Failure> {
+        let named = named_by(provider, claims)?;
         let auth = TimAuth {
-            token: Some(Token::Text(token.clone())),
+            token: Some(Token::Text(id_token.to_owned())),
             ..TimAuth::default()
         };
         // The provider has authenticated the user, so a refusal is no guess.
@@ -172,8 +164,7 @@ impl SignOn {
         {
             return Err(Error::RejectedByCallback.into());
         }
-        let identity = provider.identity(&named.name, named.domain.as_deref().unwrap_or_default());
-        Ok((identity, token))
+        Ok(provider.identity(&named.name, named.domain.as_deref().unwrap_or_default()))
     }
 
     /// Applies the rules that can change after a sign-on to the result of a refresh, which need not have an
@@ -203,40 +194,5 @@ impl SignOn {
         require_claims(provider, &claims)?;
         require_verified(provider, &claims, "account_claim", &config.account_claim)?;
         Ok(claims)
-    }
-
-    /// A `sign_on` table names the user as a JWT login does, by whichever token has its section's audience.
-    async fn named_by_section(
-        &self,
-        provider: &Provider,
-        granted: &Granted,
-    ) -> Result<(jwt::Identity, String), Failure> {
-        let candidates = [
-            granted.id_token.as_deref().unwrap_or_default(),
-            granted.access_token.as_str(),
-        ];
-        let found = self.issuers.of(&provider.config.tenant).and_then(|tokens| {
-            Some((
-                tokens,
-                candidates
-                    .into_iter()
-                    .find(|token| tokens.is_addressed_by(token))?,
-            ))
-        });
-        let Some((tokens, token)) = found else {
-            return Err(provider.misconfigured(
-                "audience",
-                "neither of the provider's tokens has the configured audience",
-            ));
-        };
-        match tokens.identity(token).await {
-            Ok((named, _)) => Ok((named, token.to_owned())),
-            Err(Denied::Unverified(key, claim)) => Err(Failure::of_unverified(&provider.config, key, &claim)),
-Err(Denied::LacksClaim) => Err(not_allowed(provider, "the user lacks a required claim")),
-            Err(_) => Err(provider.misconfigured(
-                "jwks_url",
-                "the provider's token does not fit the configured keys, algorithms, account_claim or domain_claim",
-            )),
-        }
     }
 }

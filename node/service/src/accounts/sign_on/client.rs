@@ -8,7 +8,7 @@ use super::{Failure, Kind};
 use crate::accounts::jwt::Claims;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use hyper::header::{AUTHORIZATION, HeaderValue, ORIGIN};
+use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{Request, Uri};
 use oauth2::basic::{
     BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType,
@@ -169,14 +169,6 @@ impl Provider {
             .as_str()
             .parse::<Uri>()
             .map_err(|_| outage("invalid endpoint"))?;
-        // A `sign_on` table's client is registered as a single-page app, which Entra ID serves only with the
-        // page's origin.
-        if self.config.jwt_section.is_some()
-            && let Ok(page) = Url::parse(&self.config.redirect_url)
-            && let Ok(origin) = HeaderValue::try_from(page.origin().ascii_serialization())
-        {
-            request.headers_mut().insert(ORIGIN, origin);
-        }
         let sent = self.outgoing.send(request).await;
         *self.silent_at.lock() = sent.is_err().then(Instant::now);
         let received = sent.map_err(|reason| outage(&reason))?;

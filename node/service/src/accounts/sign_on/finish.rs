@@ -277,7 +277,7 @@ pub(super) async fn exchange(
         .await?;
     if provider.config.recheck_seconds == 0 {
         granted.refresh_token = None;
-    } else if granted.refresh_token.is_none() && provider.config.jwt_section.is_none() {
+    } else if granted.refresh_token.is_none() {
         let detail = "the provider has issued no refresh token, without which a disabled user would keep access; \
             it may need the scope offline_access, or the parameter prompt=consent";
         if flow.is_silent {

@@ -29,7 +29,6 @@ use super::device_lists::{log_out_removed, remove_derived};
 use super::endings::Endings;
 use super::features::stores_sign_ons;
 use super::grants::Grants;
-use super::jwt::Issuers;
 use super::profiles::Profiles;
 use super::records::Records;
 use super::replication::Replication;
@@ -68,7 +67,6 @@ pub struct SignOn {
     pub(super) runtime: Arc<Runtime>,
     pub(super) users: Arc<Users>,
     pub(super) grants: Arc<Grants>,
-    pub(super) issuers: Arc<Issuers>,
     pub(super) limits: Arc<LoginLimits>,
     pub(super) profiles: Arc<Profiles>,
     pub(super) endings: Arc<Endings>,

@@ -94,12 +94,7 @@ impl Provider {
     }
 
     fn grant(&self) -> Grant<'_> {
-        let tenant = self.config.tenant.as_str();
-        match self.config.jwt_section.as_deref() {
-            None => Grant::Provider(tenant, &self.config.id),
-            Some("accounts.jwt") => Grant::Issuer(None),
-            Some(_) => Grant::Issuer(Some(tenant)),
-        }
+        Grant::Provider(&self.config.tenant, &self.config.id)
     }
 
     pub(super) fn has_domain_claim(&self) -> bool {

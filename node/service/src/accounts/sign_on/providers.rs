@@ -27,7 +27,7 @@ pub struct Providers {
 impl Providers {
     /// `shared` is a key that all nodes and data centres have.
     pub(in crate::accounts) fn new(runtime: &Arc<Runtime>, shared: &hmac::Key) -> Self {
-        let configs = runtime.config.providers().into_iter();
+        let configs = runtime.config.accounts.providers.iter().cloned();
         Self {
             runtime: Arc::clone(runtime),
             all: configs
