@@ -213,7 +213,7 @@ impl<'a> Bench<'a> {
         let open = |key: &str| BenchAccounts::open(&place.accounts_file, key, arguments.login_wait, existing);
         let accounts = if arguments.load == BenchLoad::App {
             open(&format!("{key} {}", AppOptions::of(arguments).accounts_key()))?
-                .opted_in(arguments.clients == Some(BenchClients::Batching))
+                .opted_in(arguments.clients != Some(BenchClients::Bare))
         } else if arguments.sync_lists {
             open(&key)?.opted_in(false)
         } else {

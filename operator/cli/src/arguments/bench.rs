@@ -41,12 +41,8 @@ pub enum BenchLoad {
 /// Client behaviours of the app workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum BenchClients {
-    /// Also send typing, read and list syncs, as the TypeScript SDK and the chat page of 0.3.0 do
+    /// Also send typing, read and list syncs, as the TypeScript SDK and the chat page do
     App,
-    /// Like app, but do not sync after messages and read events, as the TypeScript SDK of 0.4.0
-    Predicting,
-    /// Like predicting, and receive a conversation's read events in one frame, as the TypeScript SDK of 0.5.0
-    Batching,
     /// Only send messages and confirm deliveries
     Bare,
 }

@@ -51,12 +51,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let shared = Arc::new(Shared::new(bench, Schedule::random(&options), directory));
     let mut stops = Vec::new();
     let mut tasks = Vec::new();
-    let changes_per_second = match options.clients {
-        BenchClients::App => options.changes_per_second(),
-        BenchClients::Predicting | BenchClients::Batching | BenchClients::Bare => 0.0,
-    };
     for (account, numbers) in accounts.into_iter().zip(shared.schedule.by_sender()) {
-        let first_sync = behaviour::first_sync(account.number, changes_per_second);
+        let first_sync = behaviour::first_sync(account.number);
         let behaviour = Behaviour::new(options.clients, first_sync);
         let (stop, stopped) = oneshot::channel::<()>();
         stops.push(stop);

@@ -32,7 +32,7 @@ const QUIET: Duration = Duration::from_secs(2);
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of lists that load concurrently before the failure.
 const LOADING_MAX: usize = 64;
-/// Delays before the attempts at a sync, in seconds, as in the TypeScript SDK of 0.4.0.
+/// Delays before the attempts at a sync, in seconds, as in the TypeScript SDK.
 const SYNC_DELAYS: [u64; 5] = [0, 5, 10, 20, 40];
 
 /// Counters shared by all sessions.

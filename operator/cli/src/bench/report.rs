@@ -74,7 +74,7 @@ pub struct Setting {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppSetting {
-    /// Client behaviour: `app`, `predicting`, `batching` or `bare`.
+    /// Client behaviour: `app` or `bare`.
     pub clients: String,
     /// Friends per account.
     pub friends: u32,

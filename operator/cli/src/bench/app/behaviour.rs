@@ -1,9 +1,8 @@
 //! Decides when a client sends `typing`, `read` and list syncs. No I/O; times count from the start of the
 //! run.
 //!
-//! The rules are those of version 0.3.0: `sendTyping` in the SDK's `messenger.ts`, its `synchronizer.ts`, and
-//! `updateRead` in the chat page's `thread_view.js`. Predicting clients follow the `synchronizer.ts` of
-//! 0.4.0.
+//! The rules are those of `sendTyping` in the SDK's `messenger.ts`, its `synchronizer.ts`, and `updateRead`
+//! in the chat page's `thread_view.js`.
 
 use super::topology::Conversation;
 use crate::arguments::BenchClients;
@@ -16,8 +15,8 @@ const TYPING_INTERVAL: Duration = Duration::from_secs(3);
 const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// Sync delay after a change that only the server can compute.
 const SYNC_UNKNOWN: Duration = Duration::from_millis(300);
-/// Sync delay after a change that the client has predicted. Also the first backoff after a failure.
-const SYNC_PREDICTED: Duration = Duration::from_secs(5);
+/// The first backoff after a failed sync.
+const BACKOFF_MIN: Duration = Duration::from_secs(5);
 /// Sync interval without changes. Also the maximum backoff.
 const SYNC_PERIODIC: Duration = Duration::from_secs(60);
 
@@ -34,13 +33,6 @@ pub(super) enum Input {
         mid: i64,
         is_seen: bool,
     },
-    /// The response to this client's `read`, or the event that follows it.
-    OwnRead {
-        conversation: Conversation,
-        mid: i64,
-    },
-    /// The `read` event of a direct conversation's peer.
-    PeerRead,
     /// A `changed` event.
     Changed,
     Reconnected,
@@ -59,7 +51,6 @@ pub(super) enum Request {
 #[derive(Debug, Default)]
 struct Thread {
     newest: i64,
-    is_newest_own: bool,
     next_read: Duration,
 }
 
@@ -117,13 +108,13 @@ impl Behaviour {
 
     fn update(&mut self, input: Input, now: Duration) {
         match input {
-            Input::Sent { conversation, mid } => self.add_message(conversation, mid, true),
+            Input::Sent { conversation, mid } => self.add_message(conversation, mid),
             Input::Received {
                 conversation,
                 mid,
                 is_seen,
             } => {
-                self.add_message(conversation, mid, false);
+                self.add_message(conversation, mid);
                 if is_seen && self.reads_due.iter().all(|(other, _)| *other != conversation) {
                     let due = self.threads.entry(conversation).or_default().next_read;
                     self.reads_due.push((conversation, due.max(now)));
@@ -134,47 +125,30 @@ impl Behaviour {
                 self.backoff = Duration::ZERO;
             }
             Input::SyncFailed => {
-                self.backoff = (self.backoff * 2).clamp(SYNC_PREDICTED, SYNC_PERIODIC);
+                self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, SYNC_PERIODIC);
                 self.backoff_until = now + self.backoff;
                 self.is_syncing = false;
                 self.sync_due = None;
             }
             Input::Reconnected => self.backoff_until = Duration::ZERO,
-            Input::OwnRead { .. } | Input::PeerRead | Input::Changed => {}
+            Input::Changed => {}
         }
     }
 
-    fn add_message(&mut self, conversation: Conversation, mid: i64, is_own: bool) {
+    fn add_message(&mut self, conversation: Conversation, mid: i64) {
         let thread = self.threads.entry(conversation).or_default();
-        if mid > thread.newest {
-            thread.newest = mid;
-            thread.is_newest_own = is_own;
-        }
+        thread.newest = thread.newest.max(mid);
     }
 
     /// Returns the longest time from an input to the next sync.
     fn sync_delay(&self, input: Input) -> Duration {
-        let has_unread = |conversation: Conversation, mid: i64| {
-            let thread = self.threads.get(&conversation);
-            thread.is_some_and(|thread| thread.newest > mid && !thread.is_newest_own)
-        };
         match input {
             Input::Reconnected => Duration::ZERO,
             Input::Changed => SYNC_UNKNOWN,
-            Input::SyncSucceeded => SYNC_PERIODIC,
             Input::SyncFailed => self.backoff,
-            _ if !self.syncs_after_activity() => SYNC_PERIODIC,
-            // The SDK leaves the unread count after a partial read to the server.
-            Input::OwnRead { conversation, mid } if has_unread(conversation, mid) => SYNC_UNKNOWN,
-            Input::Sent { .. } | Input::Received { .. } | Input::OwnRead { .. } | Input::PeerRead => {
-                SYNC_PREDICTED
-            }
+            // The client predicts how a message changes its list.
+            Input::SyncSucceeded | Input::Sent { .. } | Input::Received { .. } => SYNC_PERIODIC,
         }
-    }
-
-    /// Returns whether messages and read events cause a sync.
-    pub(super) fn syncs_after_activity(&self) -> bool {
-        self.clients == BenchClients::App
     }
 
     /// Returns when [`Self::poll`] next has a request.
@@ -200,20 +174,11 @@ impl Behaviour {
     }
 }
 
-/// Returns an account's first sync time, spread over the accounts as if they had long been online under this
-/// load.
-pub(super) fn first_sync(account: usize, changes_per_second: f64) -> Duration {
+/// Returns an account's first sync time, spread over the accounts as if they had long been online.
+pub(super) fn first_sync(account: usize) -> Duration {
     /// Multiples of this, modulo 1, are spread evenly within any range of accounts, such as a room.
     const GOLDEN_RATIO: f64 = 1.618_033_988_749_895;
-    let phase = (account as f64 * GOLDEN_RATIO).fract();
-    // A client alternates between waiting for a change and waiting for the sync that follows it.
-    let changes_per_delay = changes_per_second * SYNC_PREDICTED.as_secs_f64();
-    let share_with_change = changes_per_delay / (changes_per_delay + 1.0);
-    if phase < share_with_change {
-        SYNC_PREDICTED.mul_f64(phase / share_with_change)
-    } else {
-        SYNC_PERIODIC.mul_f64((phase - share_with_change) / (1.0 - share_with_change))
-    }
+    SYNC_PERIODIC.mul_f64((account as f64 * GOLDEN_RATIO).fract())
 }
 
 #[cfg(test)]
@@ -286,44 +251,13 @@ mod tests {
     }
 
     #[test]
-    fn each_change_has_its_sync_delay() {
-        let sent = Input::Sent {
-            conversation: ROOM,
-            mid: 3,
-        };
-        let read = |mid| Input::OwnRead {
-            conversation: ROOM,
-            mid,
-        };
-        for (inputs, delay) in [
-            (vec![], 60_000),
-            (vec![sent], 5_000),
-            (vec![received(2, false)], 5_000),
-            (vec![Input::PeerRead], 5_000),
-            (vec![received(2, false), read(2)], 5_000),
-            (vec![received(2, false), read(1)], 300),
-            (vec![sent, received(2, false), read(1)], 5_000),
-            (vec![Input::Changed, sent], 300),
-            (vec![Input::Reconnected], 0),
-        ] {
-            let mut app = app();
-            inputs.iter().for_each(|input| app.handle(*input, at(0)));
-            assert_eq!(app.deadline(), Some(at(delay)), "{inputs:?}");
-        }
-    }
-
-    #[test]
-    fn predicting_client_types_and_reads_without_syncing() {
-        let mut client = Behaviour::new(BenchClients::Predicting, SYNC_PERIODIC);
+    fn app_client_types_and_reads_without_syncing() {
+        let mut client = Behaviour::new(BenchClients::App, SYNC_PERIODIC);
         let sent = Input::Sent {
             conversation: DIRECT,
             mid: 1,
         };
-        let partial_read = Input::OwnRead {
-            conversation: ROOM,
-            mid: 1,
-        };
-        for input in [sent, received(2, true), partial_read, Input::PeerRead] {
+        for input in [sent, received(2, true)] {
             client.handle(input, at(0));
         }
         assert_eq!(client.keystroke(ROOM, at(0)), Some(Request::Typing(ROOM)));
@@ -332,14 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn predicting_client_syncs_when_notified_and_periodically() {
+    fn app_client_syncs_when_notified_and_periodically() {
         for (input, delay) in [
             (Input::Reconnected, 0),
             (Input::Changed, 300),
             (Input::SyncFailed, 5_000),
             (Input::SyncSucceeded, 60_000),
         ] {
-            let mut client = Behaviour::new(BenchClients::Predicting, at(0));
+            let mut client = Behaviour::new(BenchClients::App, at(0));
             assert_eq!(client.poll(at(0)), Some(Request::Sync));
             client.handle(Input::SyncSucceeded, at(0));
             client.handle(input, at(0));
@@ -374,15 +308,10 @@ mod tests {
 
     #[test]
     fn first_syncs_have_the_steady_rate() {
-        for (changes_per_second, syncs_per_second) in [(0.0, 17), (2.5, 186)] {
-            for second in 0..5 {
-                let is_due = |account: &usize| first_sync(*account, changes_per_second).as_secs() == second;
-                let count = (0..1_000).filter(is_due).count();
-                assert!(
-                    count.abs_diff(syncs_per_second) <= 4,
-                    "{count} in second {second}"
-                );
-            }
+        for second in 0..5 {
+            let is_due = |account: &usize| first_sync(*account).as_secs() == second;
+            let count = (0..1_000).filter(is_due).count();
+            assert!(count.abs_diff(17) <= 4, "{count} in second {second}");
         }
     }
 }

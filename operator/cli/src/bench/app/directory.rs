@@ -41,7 +41,7 @@ impl Directory {
     }
 
     /// The inverse of [`Self::chat`]. Returns `None` for an account or room outside the workload.
-    pub(super) fn conversation(&self, account: usize, chat: &Chat) -> Option<Conversation> {
+    fn conversation(&self, account: usize, chat: &Chat) -> Option<Conversation> {
         let number = *self.numbers.get(chat)?;
         Some(match chat {
             Chat::Peer(_) => Conversation::between(account, number),

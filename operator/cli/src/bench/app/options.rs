@@ -113,11 +113,6 @@ impl AppOptions {
         (self.topology.room_size + 2) as f64 / 2.0
     }
 
-    /// Returns the mean number of messages that one account sends or receives per second at the start.
-    pub(super) fn changes_per_second(&self) -> f64 {
-        f64::from(self.phases[0].rate) * self.accounts_per_message() / self.topology.accounts as f64
-    }
-
     /// Names the set of accounts. Each topology has its own, so that no other run adds conversations to their
     /// lists.
     pub(in crate::bench) fn accounts_key(&self) -> String {

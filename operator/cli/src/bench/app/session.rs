@@ -18,7 +18,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tim_client::messenger::{Chat, ConversationList, Update};
+use tim_client::messenger::{ConversationList, Update};
 use tim_client::wire::TimMessage;
 use tim_client::wire::extension::event::CHANGED;
 use tim_client::wire::structs::operation;
@@ -351,7 +351,7 @@ impl Session {
             Request::Read(conversation, mid) if is_ok => {
                 let reads = self.record.reads.entry(conversation).or_default();
                 reads.acknowledged = reads.acknowledged.max(mid);
-                Input::OwnRead { conversation, mid }
+                return;
             }
             Request::Read(..) | Request::Typing(_) => return,
         };
@@ -364,12 +364,11 @@ impl Session {
             self.shared.sample(now, |samples| samples.events += 1);
         }
         match event {
-            Event::Frame(frame)
-                if !self.behaviour.syncs_after_activity() && !may_be_changed(&frame.payload) => {}
+            Event::Frame(frame) if !may_be_changed(&frame.payload) => {}
             Event::Frame(_) => {
                 for update in self.client.updates(event) {
-                    if let Some(input) = self.input_of(update) {
-                        self.behaviour.handle(input, now);
+                    if matches!(update, Update::Changed { .. }) {
+                        self.behaviour.handle(Input::Changed, now);
                     }
                 }
             }
@@ -388,20 +387,6 @@ impl Session {
                 .messages()
                 .iter()
                 .for_each(|message| self.delivered(message, now)),
-        }
-    }
-
-    fn input_of(&self, update: Update) -> Option<Input> {
-        match update {
-            Update::Changed { .. } => Some(Input::Changed),
-            Update::Read { chat, account, mid } if account == self.client.node() => {
-                let conversation = self.shared.directory.conversation(self.account, &chat)?;
-                Some(Input::OwnRead { conversation, mid })
-            }
-            Update::Read {
-                chat: Chat::Peer(_), ..
-            } => Some(Input::PeerRead),
-            _ => None,
         }
     }
 
