@@ -96,7 +96,7 @@ struct Scope {
     namespace: Option<String>,
 }
 
-/// The kinds that the CRDs or roles of an earlier release may lack. A watch that keeps failing would delay
+/// The kinds that handwritten roles or the installed CRDs may lack. A watch that keeps failing would delay
 /// all others.
 #[derive(Clone, Copy)]
 struct Optional {

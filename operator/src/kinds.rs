@@ -1,6 +1,6 @@
 //! Dynamic access to the kinds of object that the operator creates.
 
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::{Ingress, NetworkPolicy};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Client;
@@ -10,7 +10,6 @@ use kube::api::{Api, ApiResource, DynamicObject, GroupVersionKind};
 pub(crate) fn resource(kind: &str) -> Option<ApiResource> {
     match kind {
         "ServiceAccount" => Some(ApiResource::erase::<ServiceAccount>(&())),
-        "ConfigMap" => Some(ApiResource::erase::<ConfigMap>(&())),
         "Service" => Some(ApiResource::erase::<Service>(&())),
         "PodDisruptionBudget" => Some(ApiResource::erase::<PodDisruptionBudget>(&())),
         "NetworkPolicy" => Some(ApiResource::erase::<NetworkPolicy>(&())),

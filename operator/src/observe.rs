@@ -201,10 +201,6 @@ async fn nodes(
         Some(trust) => poll(context, cluster, &trust, &addresses).await,
         None => HashMap::new(),
     };
-    let configured = snapshot.objects.iter().filter(|(id, _)| id.kind == "Secret");
-    let configured_since = configured
-        .filter_map(|(_, secret)| Some(secret.creation_timestamp()?.0))
-        .min();
     let mut nodes: Vec<Node> = snapshot
         .pods
         .values()
@@ -214,9 +210,8 @@ async fn nodes(
             let silent_since = context.links.silence(uid, report.is_some());
             let mut node = pods::node(&cluster.name_any(), pod, report, silent_since)?;
             let mut set = snapshot.stateful_set.iter();
-            if set.any(|set| {
-                pods::restart_is_requested(pod, set, configured_since) || pods::reload_is_requested(pod, set)
-            }) || origins::is_of_other_namespace(cluster, snapshot, pod)
+            if set.any(|set| pods::restart_is_requested(pod, set) || pods::reload_is_requested(pod, set))
+                || origins::is_of_other_namespace(cluster, snapshot, pod)
             {
                 // The planner replaces every node whose revision differs from the desired one.
                 node.revision.push_str(RESTART_SUFFIX);

@@ -43,10 +43,10 @@ clusters:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes]
   verbs: [get, create, patch, delete]
-# Reads the ConfigMaps from which nodes get variables. Removes the ConfigMap of earlier releases once no pod mounts it.
+# Reads the ConfigMaps from which nodes get variables.
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [get, delete]
+  verbs: [get]
 # Reports why a pod is refused or does not start.
 - apiGroups: [""]
   resources: [events]

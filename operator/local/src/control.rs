@@ -79,7 +79,7 @@ impl Controls {
     /// Exchanges the state of a balanced layout for the node's measurements.
     ///
     /// # Errors
-    /// The node did not respond in time, or is older than 0.6.0.
+    /// The node did not respond in time.
     pub async fn balance(
         &self,
         node: &str,

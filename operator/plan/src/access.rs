@@ -26,8 +26,6 @@ pub use grants::{Grants, KeyFile};
 pub const CONDITION: &str = "RevocationPending";
 /// The start of the name of each of [`Ledger::files`].
 pub const FILE_PREFIX: &str = "revoked-for-";
-/// The releases whose nodes read no revocations.
-const DEAF_RELEASES: [&str; 5] = ["0.1.", "0.2.", "0.3.", "0.4.", "0.5."];
 
 /// Returns the name of the file that lists the revocations for the nodes of a revision.
 pub fn file_name(revision: &str) -> String {
@@ -49,9 +47,6 @@ pub struct Delivery {
 pub struct Ledger {
     /// `None` for a revision that was first seen when it was outdated.
     revisions: BTreeMap<String, Option<Grants>>,
-    /// What release 0.6.0 has recorded.
-    #[serde(skip_serializing)]
-    by_revision: BTreeMap<String, Hashes>,
     /// The frozen values of the nodes that started before those changed, by UID.
     started_with: BTreeMap<String, Hashes>,
     /// Those of the last valid spec.
@@ -75,10 +70,6 @@ impl Ledger {
 
     /// Keeps exactly the revisions of the nodes, and of the `templates` from which nodes may be created.
     pub fn follow(&mut self, nodes: &[Node], templates: &[&str]) {
-        for (revision, definitions) in std::mem::take(&mut self.by_revision) {
-            self.revisions
-                .insert(revision, Some(Grants::of_release_0_6_0(definitions)));
-        }
         let running = nodes.iter().map(|node| node.revision.as_str());
         let live: BTreeSet<&str> = running.chain(templates.iter().copied()).map(base).collect();
         self.revisions
@@ -202,15 +193,6 @@ impl Ledger {
                 "may still accept removed credentials, because there is no record of its revision".to_owned(),
             );
         };
-        let version = node.report.as_ref().map_or("", |report| report.version.as_str());
-        let is_deaf = DEAF_RELEASES.iter().any(|release| version.starts_with(release));
-        if is_deaf && let Some(grant) = grants.revoked_by(wanted).first() {
-            // The rest may be the hash of a token.
-            let setting = grant.split(' ').next().unwrap_or_default();
-            return Some(format!(
-                "runs version {version}, and still accepts the previous {setting} until it is updated"
-            ));
-        }
         let frozen = self.started_with.get(&node.uid).or(grants.frozen.as_ref());
         let changed = frozen.zip(wanted.frozen.as_ref()).and_then(|(own, wanted)| {
             own.keys()
@@ -218,8 +200,7 @@ impl Ledger {
                 .find(|name| own.get(*name) != wanted.get(*name))
                 .cloned()
         });
-        let claims = (!is_deaf && !version.starts_with("0.6.")).then_some(&self.claims);
-        let setting = changed.or_else(|| grants.wider_setting(wanted, claims))?;
+        let setting = changed.or_else(|| grants.wider_setting(wanted, &self.claims))?;
         Some(format!(
             "still gives access by the previous {setting} until it is replaced"
         ))

@@ -29,8 +29,7 @@ pub(crate) fn credential_files(secret: &S3Credentials) -> [CredentialFile<'_>; 2
 
 /// Returns `[attachments.s3]` or `[backup.s3]`, without the paths of [`credential_files`].
 pub(crate) fn s3_section(s3: &S3) -> Table {
-    // Nodes of earlier releases refuse `credentials`, `checksum` and `virtual_hosted_style`, so their
-    // defaults are left out.
+    // The defaults of `credentials`, `checksum` and `virtual_hosted_style` are left to the node.
     let source = match s3.credentials {
         None | Some(CredentialSource::Static) => None,
         Some(CredentialSource::WebIdentity) => Some("web_identity"),

@@ -86,7 +86,6 @@ struct Work {
 /// Plans one reconciliation.
 pub fn plan(observed: &Observed) -> Plan {
     let intent = Intent::of(observed);
-    let observed = &*crate::intent::with_current_revisions(observed, &intent);
     let observed = &*facts::without_surplus_lost_nodes(observed, &intent);
     let mut managed = managed::plan(observed, &intent);
     let observed = &*managed::without_expected_errors(observed);
@@ -241,7 +240,7 @@ fn objects(observed: &Observed, intent: &Intent, actions: &mut Vec<Action>) {
     // A pod that is being created may still refer to an earlier configuration.
     let creating = !facts::uncreated(observed, intent).is_empty();
     for (id, present) in &observed.present {
-        let is_config = matches!(id.kind.as_str(), "Secret" | "ConfigMap");
+        let is_config = id.kind == "Secret";
         let kept = observed.kubernetes.mounted.contains(id) || is_config && creating;
         if present.owned && !kept && !observed.desired.contains_key(id) {
             actions.push(Action::RemoveObject(id.clone()));

@@ -49,8 +49,7 @@ impl Usage<'_> {
         if !has_served && self.newest_map().is_none() {
             return declared;
         }
-        // The order is kept, because nodes of release 0.1.0 look for the bootstrap record in the first
-        // database.
+        // The order is kept, so that reordering the spec does not change the file.
         let mut list = previous.to_vec();
         list.retain(|name| declared.contains(name) || !self.is_map_current() || self.of(name).is_some());
         list.extend(declared.into_iter().filter(|name| !previous.contains(name)));

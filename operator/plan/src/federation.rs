@@ -103,7 +103,6 @@ pub fn resolve(cluster: &TimCluster, defaults: Advertise, neighbours: &[TimClust
         "private_networks": section.private_networks,
         "advertise": section.advertise,
     }});
-    // Older nodes reject the key.
     if !section.partners.is_empty() {
         file["federation"]["partners"] = serde_json::json!(section.partners);
     }

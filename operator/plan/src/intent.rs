@@ -1,6 +1,6 @@
 //! The desired state, derived from the spec.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::json;
@@ -26,8 +26,6 @@ pub struct Intent {
     pub image: String,
     /// Hash of the image and configuration. Nodes with another revision are replaced.
     pub revision: String,
-    /// The revision of the same spec in release 0.1.0, whose nodes cannot reload `databases`.
-    pub legacy_revision: String,
     /// Whether reconciliation is paused.
     pub paused: bool,
     /// Whether the object is being deleted.
@@ -73,40 +71,16 @@ impl Intent {
             .clone()
             .unwrap_or_else(|| default_image.to_owned());
         let restart = annotation(labels::ANNOTATION_RESTART);
-        let mut settings = restarting_settings(cluster, config_secrets, &image, restart);
-        let legacy_revision = hash(&settings);
-        // A constant that no legacy revision has.
-        settings["databases"] = serde_json::Value::Null;
+        let settings = restarting_settings(cluster, config_secrets, &image, restart);
         Self {
             name: cluster.metadata.name.clone().unwrap_or_default(),
             replicas: u32::try_from(cluster.spec.replicas).unwrap_or(0),
             revision: hash(&settings),
-            legacy_revision,
             image,
             paused: annotation(labels::ANNOTATION_PAUSE).is_some_and(|value| value == "true"),
             deleting: cluster.metadata.deletion_timestamp.is_some(),
         }
     }
-}
-
-/// Returns the observation with [`Intent::legacy_revision`] replaced by the current revision. Nodes of
-/// release 0.1.0 thereby count as up to date until the spec changes.
-pub(crate) fn with_current_revisions<'a>(observed: &'a Observed, intent: &Intent) -> Cow<'a, Observed> {
-    let legacy = &intent.legacy_revision;
-    if !observed.nodes.iter().any(|node| node.revision == *legacy) {
-        return Cow::Borrowed(observed);
-    }
-    let mut observed = observed.clone();
-    let status = observed.cluster.status.iter_mut();
-    let rolled_out = status.flat_map(|status| &mut status.current_revision);
-    let of_nodes = observed.nodes.iter_mut().map(|node| &mut node.revision);
-    for revision in of_nodes
-        .chain(rolled_out)
-        .filter(|revision| **revision == *legacy)
-    {
-        revision.clone_from(&intent.revision);
-    }
-    Cow::Owned(observed)
 }
 
 /// Returns the default image that the cluster was created with. It is recorded twice, because the workload is
@@ -153,11 +127,10 @@ fn restarting_settings(
         image: _,
         listeners: _,
         restore: _,
-        // Only the nodes of release 0.1.0 cannot reload this.
-        databases,
         // These are immutable, or reach running nodes.
         acknowledged_rewind: _,
         cluster_id: _,
+        databases: _,
         managed_databases: _,
         partitioning: _,
         tls: _,
@@ -180,7 +153,8 @@ fn restarting_settings(
         "config": config.inline,
         "configSecrets": config_secrets,
         "listeners": listeners,
-        "databases": databases,
+        // The key is part of every running node's revision, so removing it would restart them all.
+        "databases": null,
         "drain": drain,
         "pod": pod,
         "telemetry": telemetry,

@@ -7,7 +7,6 @@
 mod copies;
 mod grants;
 mod inputs;
-mod legacy;
 mod mounts;
 mod proof;
 
@@ -23,7 +22,7 @@ use crate::{
     action::{ObjectId, SecretKind},
     backup::unfinished_restore,
     cluster, fields,
-    intent::{Intent, hash, with_current_revisions},
+    intent::{Intent, hash},
     names,
     objects::{self, Desired, SecretData},
     observed::{Fallback, Node, Observed},
@@ -55,9 +54,6 @@ struct Record {
     template: Value,
     /// As [`fields::of_pods`].
     spec: Value,
-    /// Present if release 0.5.0 wrote the Secret.
-    #[serde(skip_serializing)]
-    origins: Option<Value>,
     /// By the key of the copy.
     candidates: BTreeMap<String, Candidate>,
     access: Ledger,
@@ -238,9 +234,6 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
         &mut record,
         is_readable.then_some(&*inputs),
     );
-    if observed.nodes.iter().any(legacy::mounts_copy) {
-        data.extend(legacy::mounted(&inputs, &sources));
-    }
     data.extend(copies.data());
     record.candidates = copies.candidates();
     let reason = cluster::fallback_reason(observed, &fallback);
@@ -274,8 +267,7 @@ fn follow_access(
     working: Option<&Inputs>,
 ) -> SecretData {
     let intent = Intent::of(observed);
-    let current = with_current_revisions(observed, &intent);
-    let nodes = &current.nodes;
+    let nodes = &observed.nodes;
     let ledger = &mut record.access;
     let templates = record
         .revision
@@ -316,9 +308,7 @@ pub fn nodes_on_fallback(observed: &Observed) -> usize {
         .any(|fallback| fallback.is_for_fault);
     let falls_back = |node: &&Node| {
         let mut inputs = node.report.iter().flat_map(|report| &report.inputs);
-        inputs.any(|input| input.previous_in_use)
-            || legacy::mounts_copy(node)
-            || has_fault && !node.revision.starts_with(&revision)
+        inputs.any(|input| input.previous_in_use) || has_fault && !node.revision.starts_with(&revision)
     };
     observed.nodes.iter().filter(falls_back).count()
 }

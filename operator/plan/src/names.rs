@@ -57,11 +57,6 @@ pub fn federation_settings_secret(cluster: &str) -> String {
     format!("{cluster}-federation-settings")
 }
 
-/// The ConfigMap in which earlier releases kept node.toml. It stays unchanged while a pod mounts it.
-pub fn legacy_config_map(cluster: &str) -> String {
-    format!("{cluster}-config")
-}
-
 /// The immutable Secret that holds the configuration with this hash.
 pub fn config_secret(cluster: &str, hash: &str) -> String {
     format!("{cluster}-config-{hash}")

@@ -130,7 +130,7 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
     if let Some(turn) = &cluster.spec.calls.turn {
         merge(&mut table, placed("calls.turn_urls", turn.urls.clone().into()));
     }
-    // Older nodes reject these keys, so defaults are omitted.
+    // Defaults are left to the node.
     if let Some(rebalance) = &cluster.spec.rebalance {
         if rebalance.enabled {
             merge(&mut table, placed("rebalance.enabled", true.into()));

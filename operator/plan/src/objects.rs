@@ -49,8 +49,8 @@ pub(crate) use pod::SECRET_MODE;
 pub const CONTAINER: &str = "node";
 /// Name of the init container that restores a backup.
 pub const RESTORE_CONTAINER: &str = "restore";
-/// Name of the volume with the pod's zone. Pods created by earlier releases lack it.
-pub const ZONE_VOLUME: &str = "tim-zone";
+/// Name of the volume with the pod's zone.
+const ZONE_VOLUME: &str = "tim-zone";
 /// Value of the component label on configuration Secrets.
 pub const CONFIG_COMPONENT: &str = "config";
 

@@ -78,7 +78,7 @@ pub struct Kubernetes {
     pub backups: Vec<TimBackup>,
     /// The termination message of a successful restore, which has one only if it has skipped damage.
     pub restore_report: Option<String>,
-    /// Secrets and ConfigMaps that a pod or the live pod template mounts.
+    /// Secrets that a pod or the live pod template mounts.
     pub mounted: BTreeSet<ObjectId>,
     /// Names of the cluster's Secrets that have lost their owner reference.
     pub orphaned_secrets: BTreeSet<String>,
@@ -371,7 +371,7 @@ pub struct NodeReport {
     pub feature_level_max: u32,
     /// The active feature level.
     pub feature_level: u32,
-    /// Its storage key generations; `None` if its version cannot rotate the key.
+    /// Its storage key generations; `None` if it has not reported them.
     pub storage_key: Option<tim_proto::control::v1::StorageKeyStatus>,
     /// Changes when its process restarts.
     pub boot_generation: u64,
@@ -430,8 +430,7 @@ pub struct NodeReport {
     pub active_partners: Option<u64>,
     /// The cluster's latest rewind.
     pub rewind: Option<tim_proto::control::v1::RewindStatus>,
-    /// Its measurements, which drivers request only in Balanced mode. `None` if the call has failed, as
-    /// before 0.6.0.
+    /// Its measurements, which drivers request only in Balanced mode. `None` if the call has failed.
     pub balance: Option<tim_proto::control::v1::BalanceReply>,
 }
 

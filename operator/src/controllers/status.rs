@@ -39,21 +39,7 @@ pub(crate) async fn write_cluster(
         return Ok(());
     }
     let api = Api::<TimCluster>::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
-    match write(context, &api, cluster, status).await {
-        // The CRD of an earlier release lacks `waits`, which needs no new field in the spec to appear.
-        Err(failure)
-            if failure
-                .to_string()
-                .contains(".status.waits: field not declared in schema") =>
-        {
-            let known = TimClusterStatus {
-                waits: Vec::new(),
-                ..status.clone()
-            };
-            write(context, &api, cluster, &known).await?;
-        }
-        written => written?,
-    }
+    write(context, &api, cluster, status).await?;
     let conditions = before
         .map(|status| status.conditions.as_slice())
         .unwrap_or_default();

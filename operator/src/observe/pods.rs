@@ -13,7 +13,7 @@ use tim_crds::cluster::PEER_PORT;
 use tim_crds::labels;
 use tim_plan::action::ObjectId;
 use tim_plan::names;
-use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER, ZONE_VOLUME};
+use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER};
 use tim_plan::observed::{Node, NodePhase, NodeReport, StartFailure, Termination, Warning};
 
 /// Waiting reasons of a container whose image is unusable.
@@ -136,7 +136,7 @@ pub(super) fn pending_reason(pod: &Pod, warning: Option<&Warning>) -> String {
     }
 }
 
-/// Returns the Secrets and ConfigMaps in the volumes of a pod.
+/// Returns the Secrets in the volumes of a pod.
 pub(super) fn mounted(spec: &PodSpec) -> Vec<ObjectId> {
     let mut mounted = Vec::new();
     for volume in spec.volumes.iter().flatten() {
@@ -152,59 +152,33 @@ pub(super) fn mounted(spec: &PodSpec) -> Vec<ObjectId> {
             .filter_map(|secret| secret.secret_name.as_ref());
         let secrets = secrets.chain(projected().filter_map(|source| Some(&source.secret.as_ref()?.name)));
         mounted.extend(secrets.map(|name| ObjectId::new("Secret", name)));
-        let maps = volume.config_map.iter().map(|map| &map.name);
-        let maps = maps.chain(projected().filter_map(|source| Some(&source.config_map.as_ref()?.name)));
-        mounted.extend(maps.map(|name| ObjectId::new("ConfigMap", name)));
     }
     mounted
-}
-
-fn has_zone_volume(pod: &Pod) -> bool {
-    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-    volumes.any(|volume| volume.name == ZONE_VOLUME)
 }
 
 /// Returns whether the pod is scheduled and lacks the zone annotation that its node reads at startup.
 pub(super) fn waits_for_zone(pod: &Pod) -> bool {
     pod.spec.iter().any(|spec| spec.node_name.is_some())
-        && has_zone_volume(pod)
         && pod.metadata.deletion_timestamp.is_none()
         && !pod.annotations().contains_key(labels::ANNOTATION_ZONE)
 }
 
 /// Returns whether `kubectl rollout restart` was run after the pod was created.
-///
-/// Earlier releases ignored that command, and an upgrade must not act on an old request. For their pods, a
-/// request counts only if it is newer than `configured_since`, the creation of the cluster's oldest
-/// configuration Secret.
-pub(super) fn restart_is_requested(
-    pod: &Pod,
-    set: &StatefulSet,
-    configured_since: Option<Timestamp>,
-) -> bool {
+pub(super) fn restart_is_requested(pod: &Pod, set: &StatefulSet) -> bool {
     let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let Some(request) = template.and_then(|template| template.annotations.as_ref()?.get(RESTARTED_AT)) else {
         return false;
     };
-    let requested = request.parse::<Timestamp>().ok();
-    let is_recent = requested
-        .zip(configured_since)
-        .is_some_and(|(requested, since)| requested >= since);
-    pod.annotations().get(RESTARTED_AT) != Some(request) && (has_zone_volume(pod) || is_recent)
+    pod.annotations().get(RESTARTED_AT) != Some(request)
 }
 
 /// Returns whether Reloader has changed the template since the pod was created.
-///
-/// Releases up to 0.5.0 ignored Reloader, and an upgrade must not act on an old request. Their pods name no
-/// default container.
 pub(super) fn reload_is_requested(pod: &Pod, set: &StatefulSet) -> bool {
     let Some(template) = set.spec.as_ref().map(|spec| &spec.template) else {
         return false;
     };
     let requested = reloader_marks(template.metadata.as_ref(), template.spec.as_ref());
-    pod.annotations()
-        .contains_key(labels::ANNOTATION_DEFAULT_CONTAINER)
-        && !requested.is_subset(&reloader_marks(Some(&pod.metadata), pod.spec.as_ref()))
+    !requested.is_subset(&reloader_marks(Some(&pod.metadata), pod.spec.as_ref()))
 }
 
 /// Returns the names and values that Reloader has set.
@@ -411,25 +385,20 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_request_that_an_earlier_release_ignored_stays_ignored() {
+    fn a_restart_request_restarts_a_pod_once() {
         let request = "2026-12-01T10:00:00+01:00";
         let set = json!({"spec": {"selector": {}, "template": {"metadata": {"annotations": {RESTARTED_AT: request}}}}});
         let set = serde_json::from_value(set).unwrap();
         let mut pod = pod(json!({}));
-        for (upgraded, restarts) in [("2026-12-01T08:00:00Z", true), ("2026-12-02T00:00:00Z", false)] {
-            assert_eq!(restart_is_requested(&pod, &set, upgraded.parse().ok()), restarts);
-        }
-        pod.spec =
-            serde_json::from_value(json!({"containers": [], "volumes": [{"name": ZONE_VOLUME}]})).unwrap();
-        assert!(restart_is_requested(&pod, &set, None));
+        assert!(restart_is_requested(&pod, &set));
         pod.annotations_mut().insert(RESTARTED_AT.into(), request.into());
-        assert!(!restart_is_requested(&pod, &set, None));
+        assert!(!restart_is_requested(&pod, &set));
     }
 
     #[test]
     fn both_strategies_of_reloader_restart_a_pod_once() {
         let plain = json!({
-            "metadata": {"annotations": {labels::ANNOTATION_DEFAULT_CONTAINER: CONTAINER}},
+            "metadata": {"annotations": {}},
             "spec": {"containers": [{"name": CONTAINER}]},
         });
         let variable = |name: &str, value: &str| {
@@ -440,7 +409,6 @@ mod tests {
         let first = variable("STAKATER_OTLP_SECRET", "1");
         let mut annotated = plain.clone();
         annotated["metadata"]["annotations"][RELOADED_FROM] = "otlp".into();
-        let of_earlier_release = json!({"spec": plain["spec"]});
         for (pod, template, restarts) in [
             (&plain, &first, true),
             (&first, &first, false),
@@ -450,7 +418,6 @@ mod tests {
             // The StatefulSet was recreated for larger volumes.
             (&first, &plain, false),
             (&plain, &variable("ADDED_BY_A_NEW_OPERATOR", "1"), false),
-            (&of_earlier_release, &first, false),
         ] {
             let set =
                 serde_json::from_value(json!({"spec": {"selector": {}, "template": template}})).unwrap();

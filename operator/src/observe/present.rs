@@ -38,7 +38,6 @@ pub(super) async fn read(
         ObjectId::new("Secret", names::databases_secret(&name)),
         ObjectId::new("Secret", names::federation_settings_secret(&name)),
         ObjectId::new("Secret", names::last_working_secret(&name)),
-        ObjectId::new("ConfigMap", names::legacy_config_map(&name)),
     ] {
         if let Some(object) = live_object(context, &namespace, &id).await? {
             found.insert(id, object);
@@ -52,7 +51,7 @@ pub(super) async fn read(
         let id = ObjectId::new(kind, names::route(&name));
         match live_object(context, &namespace, &id).await {
             Ok(object) => found.extend(object.map(|object| (id, object))),
-            // A Role that was written for an earlier release does not cover these kinds.
+            // A handwritten Role need not cover kinds that the spec does not use.
             Err(failure)
                 if !is_wanted && failure.error_type() == tim_catalogue::kubernetes::FORBIDDEN.name => {}
             Err(failure) => return Err(failure),

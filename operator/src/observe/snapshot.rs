@@ -183,7 +183,6 @@ impl Snapshot {
         let name = cluster.name_any();
         // Some names are needed only if the spec asks for the object.
         let is_needed = |id: &ObjectId| match id.kind.as_str() {
-            "ConfigMap" => false,
             "Ingress" => cluster.spec.ingress.is_some(),
             "HTTPRoute" => cluster.spec.http_route.is_some(),
             "NetworkPolicy" => cluster.spec.network_policy.enabled,

@@ -286,14 +286,11 @@ groups:
       runbook: docs/how-to/alerts.md#timcontrolgroupnoleader
 
   - alert: TimRepartitionStalled
-    # The second part is for nodes up to 0.7.0, which report only the sum of all copies. Phases: 1 preparing, 2 copying.
     expr: |-
       count by (namespace, timcluster) (
         max by (namespace, timcluster, tim_database_source) (changes(tim_repartition_copy_rows{job="tim-node"}[5m])) == 0
         and max by (namespace, timcluster, tim_database_source) (tim_repartition_copy_rows{job="tim-node"})
       )
-      or max by (namespace, timcluster) (changes(tim_repartition_rows_copied{job="tim-node"}[5m])) == 0
-      and (max by (namespace, timcluster) (tim_repartition_phase_ratio{job="tim-node"}) >= 1) <= 2
     for: 10m
     labels: {severity: warning}
     annotations:

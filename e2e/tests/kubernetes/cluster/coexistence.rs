@@ -1,7 +1,7 @@
 //! Other tools in the namespace: kubectl, backups and GitOps controllers.
 
 use anyhow::Context as _;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Secret};
+use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Secret};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
@@ -37,10 +37,7 @@ async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::R
                 spec.retain(|field, _| !field.starts_with("clusterIP"));
             }
         }
-        // Earlier releases kept the configuration in a ConfigMap and did not protect the storage key.
-        let mut legacy = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": backup[0]["metadata"]});
-        legacy["metadata"]["name"] = "chat-config".into();
-        backup.push(legacy);
+        // The operator must protect the storage key again.
         for key in backup.iter_mut().filter(|object| object["metadata"]["name"] == "chat-storage") {
             key["metadata"]["annotations"].take();
         }
@@ -66,8 +63,6 @@ async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::R
             anyhow::ensure!(owner == uid.as_deref().filter(|_| !unowned), "{metadata}");
         }
         ensure_protected(&target.api::<Secret>().get("chat-storage").await?)?;
-        let gone = |map: Option<&ConfigMap>| map.is_none();
-        until(&target.api::<ConfigMap>(), "chat-config", "it is deleted", gone).await?;
         target.delete().await
     })
     .await

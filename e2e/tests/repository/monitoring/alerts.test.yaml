@@ -403,26 +403,6 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimControlGroupNoLeader", namespace="n", timcluster="chat"}', value: 1}
 
-- name: copying stops
-  interval: 1m
-  input_series:
-  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
-    values: 2x25
-  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
-    values: 0+10x5 50x20
-  - series: 'tim_repartition_phase_ratio{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
-    values: 0x25
-  - series: 'tim_repartition_rows_copied{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
-    values: 0x25
-  promql_expr_test:
-  - expr: *node
-    eval_time: 15m
-    exp_samples: []
-  - expr: *node
-    eval_time: 25m
-    exp_samples:
-    - {labels: '{alertname="TimRepartitionStalled", namespace="n", timcluster="chat"}', value: 1}
-
 - name: one of two concurrent copies stops
   interval: 1m
   input_series:

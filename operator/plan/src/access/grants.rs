@@ -25,7 +25,7 @@ pub struct KeyFile {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Grants {
-    /// The definition of each [`Grant`], as release 0.6.0 records it. Files count by their origin, because
+    /// The definition of each [`Grant`]. Files count by their origin, because
     /// nodes follow their content.
     pub(super) definitions: Hashes,
     /// A second definition, under which a grant survives a move of its keys or a change of its required
@@ -113,13 +113,6 @@ impl Grants {
         grants
     }
 
-    pub(super) fn of_release_0_6_0(definitions: Hashes) -> Self {
-        Self {
-            definitions,
-            ..Self::default()
-        }
-    }
-
     fn add(&mut self, grant: Grant<'_>, definition: String, equivalent: Option<String>) {
         self.definitions.insert(grant.to_string(), definition);
         self.equivalents
@@ -160,14 +153,13 @@ impl Grants {
 
     /// Returns a setting under which it admits more people than `wanted`, and which no file covers. The node
     /// has been given the claims in `delivered`.
-    pub(super) fn wider_setting(&self, wanted: &Self, delivered: Option<&ClaimsByGrant>) -> Option<String> {
+    pub(super) fn wider_setting(&self, wanted: &Self, delivered: &ClaimsByGrant) -> Option<String> {
         let revoked = self.revoked_by(wanted);
         let claims = self
             .stricter_claims(&wanted.claims)
             .into_iter()
             .filter(|(grant, required)| {
-                self.claims.contains_key(*grant)
-                    && delivered.and_then(|all| all.get(*grant)) != Some(*required)
+                self.claims.contains_key(*grant) && delivered.get(*grant) != Some(*required)
             });
         let logins = self
             .logins

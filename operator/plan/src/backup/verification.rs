@@ -152,7 +152,7 @@ fn outcome(
         return failed(reported.cause.as_ref().map_or_else(absent, relayed));
     }
     match reported.verification {
-        None => skipped("nodes up to 0.6.0 cannot verify backups"),
+        None => skipped("the node has reported no verification"),
         Some(ended) if ended.is_finished => match &ended.cause {
             Some(cause) => failed(relayed(cause)),
             None => Some((VerificationResult::Intact, None)),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tim_catalogue::{Report, kubernetes_rollout::POD_UNCHANGED};
 
 use crate::{
-    intent::{Intent, with_current_revisions},
+    intent::Intent,
     names,
     observed::{Node, Observed},
 };
@@ -42,7 +42,7 @@ impl Returns {
         self.pods
             .retain(|ordinal, _| self.revision == intent.revision && *ordinal < intent.replicas);
         self.revision.clone_from(&intent.revision);
-        for node in &with_current_revisions(observed, &intent).nodes {
+        for node in &observed.nodes {
             if node.revision == intent.revision || node.ordinal >= intent.replicas {
                 self.pods.remove(&node.ordinal);
                 continue;

@@ -5,7 +5,7 @@ use tim_catalogue::kubernetes::POD_REFUSED;
 use super::{disruption, facts, problems, rollout};
 use crate::{
     action::{Action, DeleteReason},
-    intent::{Intent, with_current_revisions},
+    intent::Intent,
     observed::{Fallback, Node, NodePhase, Observed, RESTART_SUFFIX},
 };
 
@@ -16,7 +16,6 @@ const TURN_SECONDS: i64 = 10;
 /// Returns whether the spec's revision has served, and has replaced all others.
 pub(crate) fn is_rolled_out(observed: &Observed) -> bool {
     let intent = Intent::of(observed);
-    let observed = &*with_current_revisions(observed, &intent);
     let wanted = || {
         observed
             .nodes
@@ -69,7 +68,6 @@ impl FallbackReason {
 pub(crate) fn fallback_reason(observed: &Observed, fallback: &Fallback) -> Option<FallbackReason> {
     let working = fallback.revision.as_ref()?;
     let intent = Intent::of(observed);
-    let observed = &*with_current_revisions(observed, &intent);
     let problems = problems::find(observed, &intent);
     if problems.iter().any(|problem| problem.blocks)
         || fallback.faults.iter().any(|fault| fault.is_storage_key)

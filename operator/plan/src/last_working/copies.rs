@@ -10,7 +10,6 @@ use tim_config::secrets::files_in_dsn;
 use super::{
     Record, Sources,
     inputs::{File, Inputs},
-    legacy,
     mounts::{self, Mount},
     proof::{self, Candidate, Verdict},
 };
@@ -52,7 +51,7 @@ impl<'a> Copies<'a> {
                 observed,
                 &file,
                 value,
-                stored(&file, sources, record),
+                stored(&file, sources),
                 record.candidates.get(&key),
             );
             verdict
@@ -178,12 +177,8 @@ impl<'a> Copies<'a> {
     }
 }
 
-fn stored<'a>(file: &File, sources: &'a Sources, record: &Record) -> Option<&'a [u8]> {
-    let keys = if record.origins.is_some() {
-        legacy::keys(file).collect()
-    } else {
-        vec![file.copy_key(), format!("{WITHHELD}{}", file.copy_key())]
-    };
+fn stored<'a>(file: &File, sources: &'a Sources) -> Option<&'a [u8]> {
+    let keys = [file.copy_key(), format!("{WITHHELD}{}", file.copy_key())];
     keys.iter()
         .find_map(|key| sources.current.get(key))
         .map(Vec::as_slice)
@@ -205,7 +200,7 @@ fn database_files(observed: &Observed, sources: &Sources, record: &Record, input
             })
         };
         let Some(dsn) = at(name) else { continue };
-        let texts = [dsn.read(&sources.mounted).1.ok(), stored(&dsn, sources, record)];
+        let texts = [dsn.read(&sources.mounted).1.ok(), stored(&dsn, sources)];
         let texts = texts.into_iter().flatten().flat_map(str::from_utf8);
         let referenced: BTreeSet<&str> = texts.flat_map(files_in_dsn).collect();
         files.push(dsn);

@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
-use super::{inputs::File, legacy};
+use super::inputs::File;
 use crate::{
     cluster::is_healthy,
     federation,
@@ -72,10 +72,7 @@ pub(super) fn assess(
     if let Err(fault) = check(observed, file, value, copy) {
         return verdict(copy, Some(fault));
     }
-    let any_serves = observed
-        .nodes
-        .iter()
-        .any(|node| is_healthy(node) && !legacy::mounts_copy(node));
+    let any_serves = observed.nodes.iter().any(is_healthy);
     let works = any_serves && reported(observed, file).next().is_none();
     let Some(copy) = copy else {
         return verdict(works.then_some(value), refused.filter(|_| !may_copy));

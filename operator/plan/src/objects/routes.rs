@@ -30,7 +30,7 @@ pub(super) fn http_route(source: &Source<'_>) -> Option<Value> {
     let port = source.cluster.spec.listener(ListenerName::Client).port;
     let backend = json!({"name": names::client_service(name), "port": port});
     let mut rule = json!({"backendRefs": [backend]});
-    // No default: older CRDs lack the field, and gateways need not support it.
+    // No default: gateways need not support it.
     set_unless_empty(&mut rule, "timeouts", json!(wanted.timeouts));
     let mut spec = json!({"parentRefs": wanted.parent_refs, "rules": [rule]});
     set_unless_empty(&mut spec, "hostnames", json!(wanted.hostnames));

@@ -106,16 +106,6 @@ fn a_mistake_in_a_secret_is_reported_without_its_value() {
 }
 
 #[test]
-fn the_legacy_revision_equals_that_of_release_0_1_0() {
-    let cluster = cluster(json!({"config": {"secretRefs": [{"name": "s", "key": "k"}]}}));
-    let contents = [("s/k".to_owned(), Some("# empty".to_owned()))].into();
-    let intent = Intent::new(&cluster, "tim:1", &config_hashes(&contents));
-    // Another value would restart all nodes when the operator is upgraded.
-    assert_eq!(intent.legacy_revision, "04f40885a452");
-    assert_ne!(intent.revision, intent.legacy_revision);
-}
-
-#[test]
 fn a_platform_that_assigns_ids_gets_no_fs_group() {
     for (assigns, group) in [(false, json!(65532)), (true, Value::Null)] {
         let workload = of(json!({"pod": {"platformAssignsIds": assigns}})).workload(1);

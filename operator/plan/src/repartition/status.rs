@@ -250,7 +250,7 @@ fn follow(
             rollback_deadline: report.rollback_deadline.filter(|_| reversible).map(time),
         });
     }
-    // Older nodes do not report the start, so the first sighting stands in for it.
+    // An operation that was stored without its start counts from the first sighting.
     let started = report.started.unwrap_or(observed.now);
     status.start_time.get_or_insert(Time(whole_seconds(started)));
     if report.phase.is_final() {

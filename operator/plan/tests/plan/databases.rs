@@ -115,24 +115,6 @@ fn databases_and_layout_change_neither_the_pods_nor_their_configuration() {
 }
 
 #[test]
-fn nodes_of_the_last_release_restart_only_when_databases_change() {
-    let mut model = Model::chat();
-    model.settle();
-    let legacy = Intent::of(&model.observed()).legacy_revision;
-    model
-        .nodes
-        .iter_mut()
-        .for_each(|node| node.revision.clone_from(&legacy));
-    let plan = model.tick(usize::MAX);
-    assert_eq!((plan.actions, plan.status.updated_replicas), (Vec::new(), 3));
-    for (name, pods_created) in [("d2", 6), ("d3", 6)] {
-        model.edit(|spec| spec.databases.push(database(name)));
-        model.settle();
-        assert_eq!(model.lives, pods_created, "{name}");
-    }
-}
-
-#[test]
 fn list_keeps_its_order_and_carries_the_layout() {
     let mut cluster = Cluster::new();
     cluster.observed.cluster.spec.partitioning.layout = vec![Range {

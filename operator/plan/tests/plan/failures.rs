@@ -135,18 +135,14 @@ fn an_object_whose_name_is_not_needed_is_ignored() {
 
 #[test]
 fn an_old_configuration_is_deleted_once_no_pod_mounts_it() {
-    for old in [
-        ObjectId::new("Secret", "chat-config-0"),
-        ObjectId::new("ConfigMap", "chat-config"),
-    ] {
-        let mut observed = running();
-        let present = observed.present.values().next().cloned().expect("an object");
-        observed.present.insert(old.clone(), present);
-        observed.kubernetes.mounted.insert(old.clone());
-        assert_eq!(plan(&observed).actions, []);
-        observed.kubernetes.mounted.clear();
-        assert_eq!(plan(&observed).actions, [Action::RemoveObject(old)]);
-    }
+    let old = ObjectId::new("Secret", "chat-config-0");
+    let mut observed = running();
+    let present = observed.present.values().next().cloned().expect("an object");
+    observed.present.insert(old.clone(), present);
+    observed.kubernetes.mounted.insert(old.clone());
+    assert_eq!(plan(&observed).actions, []);
+    observed.kubernetes.mounted.clear();
+    assert_eq!(plan(&observed).actions, [Action::RemoveObject(old)]);
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn process(node: &Node) -> Option<String> {
 
 /// Returns the code of a problem that the canary reports, and certainly no outdated node.
 fn new_cause<'a>(canary: &'a Node, outdated: &[&Node]) -> Option<&'a str> {
-    // These concern the machine, other clusters, and rewinds, which nodes of 0.3.0 do not report.
+    // These concern the machine, other clusters, and rewinds.
     let unrelated = [
         CLOCK_JUMP.code,
         tim_catalogue::node::LINK_BROKEN.code,

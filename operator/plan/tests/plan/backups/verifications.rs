@@ -68,18 +68,18 @@ fn damage_is_reported_until_the_backup_is_repaired_or_a_later_one_is_verified() 
 }
 
 #[test]
-fn old_nodes_raise_no_alarm_and_a_failed_verification_is_retried_after_an_hour() {
+fn an_unreported_verification_raises_no_alarm_and_a_failed_one_is_retried_after_an_hour() {
     let mut world = World::new(json!({}));
-    world.has_old_nodes = true;
+    world.omits_verifications = true;
     world.apply(Event::BackUp);
     let message = after_hours(&mut world, 0);
     assert!(
-        message.contains("no verification has succeeded yet (nodes up to 0.6.0"),
+        message.contains("no verification has succeeded yet (the node has reported no"),
         "{message}"
     );
     assert_eq!(world.health(), "True Completed");
 
-    world.has_old_nodes = false;
+    world.omits_verifications = false;
     world.apply(Event::Wait(3_600));
     world.apply(Event::Schedule(usize::MAX));
     world.reconcile_all();

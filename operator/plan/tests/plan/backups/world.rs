@@ -82,8 +82,8 @@ pub(super) struct World {
     promised: BTreeSet<String>,
     created: usize,
     pub(super) damaged: BTreeSet<String>,
-    /// Whether the nodes ignore a verification ID, as 0.6.0 does.
-    pub(super) has_old_nodes: bool,
+    /// Whether the nodes report no verification.
+    pub(super) omits_verifications: bool,
     /// The verifications that nodes have run.
     pub(super) verifications: usize,
     /// Calls to nodes and writes to the API server.
@@ -111,7 +111,7 @@ impl World {
             promised: BTreeSet::new(),
             created: 0,
             damaged: BTreeSet::new(),
-            has_old_nodes: false,
+            omits_verifications: false,
             verifications: 0,
             requests: 0,
         }
@@ -388,7 +388,7 @@ impl World {
         let point = self.bucket.get(name);
         let phase = jobs.get(name).map_or(NodePhase::Absent, |(phase, _)| *phase);
         let phase = point.map_or(phase, |_| NodePhase::Complete);
-        let verification = (request.call == Call::Verify && !self.has_old_nodes).then(|| {
+        let verification = (request.call == Call::Verify && !self.omits_verifications).then(|| {
             let key = (name.clone(), backup::verification_id(object).unwrap());
             self.nodes[ordinal].verifications.entry(key).or_default().clone()
         });

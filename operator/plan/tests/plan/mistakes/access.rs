@@ -45,42 +45,21 @@ fn delayed() -> World {
 }
 
 #[test]
-fn only_what_narrows_access_is_revoked_or_reported() {
+fn only_what_narrows_access_is_revoked_or_delivered() {
     let before = delayed();
-    for (key, value, revoked, reported) in [
-        ("providers", json!([]), "accounts.providers \"staff@\"\n", ""),
-        ("providers", provider(&["a", "b", "c"]), "", ""),
-        (
-            "providers",
-            provider(&["a"]),
-            "",
-            "required_claims of accounts.providers",
-        ),
-        ("jwt.audience", json!("other"), "accounts.jwt\n", ""),
-        ("jwt.leeway_seconds", json!(5), "", ""),
-        (
-            "jwt.required_claims.hd",
-            json!(["a"]),
-            "",
-            "required_claims of accounts.jwt",
-        ),
+    for (key, value, revoked, has_claims) in [
+        ("providers", json!([]), "accounts.providers \"staff@\"\n", false),
+        ("providers", provider(&["a", "b", "c"]), "", false),
+        ("providers", provider(&["a"]), "", true),
+        ("jwt.audience", json!("other"), "accounts.jwt\n", false),
+        ("jwt.leeway_seconds", json!(5), "", false),
+        ("jwt.required_claims.hd", json!(["a"]), "", true),
     ] {
         let mut world = before.clone();
         edit(&mut world, &format!("config.inline.accounts.{key}"), value);
         assert_eq!(pending(&mut world), "");
         let claims = world.access_file(&world.model.nodes[0], ".claims");
-        assert_eq!(
-            claims.ends_with(" = [\"a\"]\n"),
-            !reported.is_empty(),
-            "{key}: {claims}"
-        );
-        // That release does not read the claims.
-        world.objector = "version 0.6.0".into();
-        let message = pending(&mut world);
-        assert!(
-            message.contains(reported) && message.is_empty() == reported.is_empty(),
-            "{key}: {message}"
-        );
+        assert_eq!(claims.ends_with(" = [\"a\"]\n"), has_claims, "{key}: {claims}");
         assert_eq!(world.revocations(&world.model.nodes[0]), revoked);
     }
 }
@@ -122,41 +101,18 @@ fn an_invalid_spec_removes_administrators_but_adds_none() {
 fn revocations_that_may_not_arrive_are_reported() {
     let mut before = delayed();
     edit(&mut before, "config.inline.admin.users", users(&["dave"]));
-    for (objector, reported) in [
-        ("api Secret", "cannot write Secret"),
-        ("version 0.5.0", "previous admin.users"),
-    ] {
-        let mut world = before.clone();
-        world.objector = objector.into();
-        assert!(pending(&mut world).contains(reported), "{objector}");
-        assert!(world.warnings.iter().any(|note| note.starts_with("TIM-K162")));
-        world.objector.clear();
-        assert_eq!(pending(&mut world), "");
-    }
+    let mut world = before.clone();
+    world.objector = "api Secret".into();
+    assert!(pending(&mut world).contains("cannot write Secret"));
+    assert!(world.warnings.iter().any(|note| note.starts_with("TIM-K162")));
+    world.objector.clear();
+    assert_eq!(pending(&mut world), "");
     let mut world = before;
     world.secrets.remove(STORE);
     world.model.objects.remove(&ObjectId::new("Secret", STORE));
     assert!(pending(&mut world).contains("no record"));
     let text = world.access_file(&world.model.nodes[0], ".toml");
     assert!(text.contains("dave") && !text.contains("carol"), "{text}");
-}
-
-#[test]
-fn the_record_of_release_0_6_0_keeps_revoking() {
-    let mut world = delayed();
-    let mut record: Value = serde_json::from_slice(&world.secrets[STORE]["record.json"]).unwrap();
-    record["access"] = json!({"byRevision": {"canary": {"admin.users \"erin\"": "0"}}, "isEnforced": true});
-    world
-        .secrets
-        .get_mut(STORE)
-        .unwrap()
-        .insert("record.json".into(), record.to_string().into());
-    world.model.nodes[1].revision = "canary".into();
-    assert_eq!(pending(&mut world), "");
-    assert_eq!(
-        world.secrets[STORE]["revoked-for-canary"],
-        b"admin.users \"erin\"\n"
-    );
 }
 
 #[test]

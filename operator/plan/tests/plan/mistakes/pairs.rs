@@ -181,39 +181,3 @@ fn without_copies_faults_are_still_named() {
     assert!(faults(&mut world)[0].contains("Secret s0 is refused"));
     assert_eq!(Vec::from_iter(world.secrets[STORE].keys()), ["record.json"]);
 }
-
-#[test]
-fn copies_of_release_0_5_0_keep_outbound_values_and_follow_revocations() {
-    let mut world = Table::read().world(false);
-    let mut record: Value = serde_json::from_slice(&world.secrets[STORE]["record.json"]).unwrap();
-    record["origins"] = json!({});
-    record.as_object_mut().unwrap().remove("access");
-    let record = record.to_string();
-    let released = [
-        ("record.json", record.as_str()),
-        ("hook_administrators.toml", "alice bob"),
-        ("hook_webhook.secret", "right"),
-        ("databases.d1_d1", "postgres://old"),
-    ];
-    world.secrets.insert(
-        STORE.into(),
-        released.map(|(key, text)| (key.into(), text.into())).into(),
-    );
-    world.model.nodes[0].revision.push_str("-copy-0123456789ab");
-    overwrite(&mut world, "hook", "new");
-    overwrite(&mut world, "s1", "wrong");
-    remove_alice(&mut world);
-    world.rest();
-    for (key, text) in [
-        ("hook_administrators.toml", "bob"),
-        ("hook_webhook.secret", "right"),
-        ("_files_webhook.secret", "right"),
-        ("databases.d1_d1", "postgres://old"),
-        ("databases_d1", "postgres://old"),
-    ] {
-        assert_eq!(world.secrets[STORE][key], text.as_bytes(), "{key}");
-    }
-    overwrite(&mut world, "s1", "postgres://old");
-    world.converge();
-    assert!(!world.secrets[STORE].contains_key("hook_administrators.toml"));
-}

@@ -153,7 +153,7 @@ impl Walk {
             accepted.retain(|hash| !revoked.contains(&Grant::AdminToken(hash).to_string()));
             assert!(
                 accepted.is_subset(&self.tokens),
-                "a node of 0.6.0 accepts a removed token\n{}",
+                "the revocations let a node accept a removed token\n{}",
                 log()
             );
             let replacement = world.access_file(node, ".toml");

@@ -474,9 +474,6 @@ impl World {
                     ..Default::default()
                 });
             }
-            if let Some(version) = self.objector.strip_prefix("version ") {
-                report.version = version.into();
-            }
         }
         let Some(setting) = self.objector.strip_prefix("node ") else {
             return;
