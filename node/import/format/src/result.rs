@@ -116,7 +116,7 @@ pub struct BatchResult {
     /// With `validate` and `compare`, the batch's messages by sender, for senders with a storage budget.
     #[serde(default)]
     pub storage: Vec<Storage>,
-    /// Changes when a database loses commits. Nodes of 0.4.0 omit it.
+    /// Changes when a database loses commits.
     pub rewind_epoch: Option<u64>,
     /// Whether a rewind is unconfirmed, during which new accounts may be refused.
     #[serde(default)]

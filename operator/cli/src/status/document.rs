@@ -138,10 +138,9 @@ pub struct FeatureLevel {
 impl FeatureLevel {
     fn of(observation: &Observation) -> Option<Self> {
         let replies = || observation.nodes.iter().filter_map(|node| node.reply.as_ref());
-        // Nodes that predate feature levels may report nothing.
         Some(Self {
-            active: replies().map(|reply| reply.protocol_version_min).max()?.max(1),
-            supported: replies().map(|reply| reply.protocol_version_max).min()?.max(1),
+            active: replies().map(|reply| reply.protocol_version_min).max()?,
+            supported: replies().map(|reply| reply.protocol_version_max).min()?,
             hold: replies()
                 .map(|reply| reply.feature_level_hold)
                 .filter(|hold| *hold != 0)
@@ -509,16 +508,16 @@ mod tests {
     }
 
     #[test]
-    fn feature_level_combines_old_new_and_holding_nodes() {
+    fn feature_level_combines_upgraded_and_holding_nodes() {
         let status = told(|index, reply| {
             (
                 reply.protocol_version_min,
                 reply.protocol_version_max,
                 reply.feature_level_hold,
-            ) = [(0, 0, 0), (1, 2, 0), (1, 2, 1)][index];
+            ) = [(7, 7, 0), (7, 8, 0), (7, 8, 7)][index];
         });
         let level = status.feature_level.unwrap();
-        assert_eq!((level.active, level.supported, level.hold), (1, 1, Some(1)));
+        assert_eq!((level.active, level.supported, level.hold), (7, 7, Some(7)));
     }
 
     #[test]

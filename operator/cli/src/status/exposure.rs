@@ -45,7 +45,7 @@ pub fn of_spec(spec: &TimClusterSpec) -> Option<&'static str> {
 pub(super) fn row(observation: &Observation) -> Option<ExposureRow> {
     let replies = observation.nodes.iter().filter_map(|node| node.reply.as_ref());
     let reports: Vec<&SecurityStatus> = replies.filter_map(|reply| reply.security.as_ref()).collect();
-    // Older nodes report nothing, which does not mean that nothing is open.
+    // Without a report, it is unknown whether anything is open.
     if reports.is_empty() {
         return None;
     }
@@ -98,7 +98,7 @@ mod tests {
     fn advice_is_shown_once_and_only_if_exposed_and_leaves_the_verdict() {
         let mut observed = healthy();
         observed.exposed_by = Some("a load balancer");
-        assert_eq!(row(&observed), None, "older nodes");
+        assert_eq!(row(&observed), None, "no reports");
         let report = |observed: &mut Observation, index: usize, exposed_by: &str| {
             observed.nodes[index].reply.as_mut().unwrap().security = Some(SecurityStatus {
                 exposed_by: exposed_by.to_owned(),

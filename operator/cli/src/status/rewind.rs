@@ -21,7 +21,7 @@ pub struct RewindRow {
     pub repair_progress: f64,
     /// The databases that went back then, within the hour before, or without a confirmation.
     pub databases: Vec<RewoundRow>,
-    /// `unconfirmed`, `confirmed` or `undone`; null for nodes before 0.5.0.
+    /// `unconfirmed`, `confirmed` or `undone`; null if no node has reported it.
     pub state: Option<String>,
     /// Whether a database has returned, and the copy that stood in for it has writes of its own.
     pub diverged: bool,

@@ -26,7 +26,6 @@ use kube::config::Kubeconfig;
 use kube::{Client, ResourceExt};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tim_catalogue::repartition::OPERATION_UNSUPPORTED;
 use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState, StorageKeyStatus};
 use tim_crds::{TimCluster, TimRepartition, labels};
@@ -277,25 +276,6 @@ impl KubernetesTarget {
         Ok(listed.items)
     }
 
-    /// An older CRD drops unknown fields silently, which would start the repartition without its rollback
-    /// window.
-    async fn check_fields_are_kept(&self, object: &TimRepartition) -> Outcome<()> {
-        let parameters = PostParams {
-            dry_run: true,
-            ..PostParams::default()
-        };
-        let stored = self.repartitions_api().create(&parameters, object).await;
-        let stored = stored.map_err(|error| self.failure("create a TimRepartition", &error))?;
-        if stored.spec.throttle.is_some() == object.spec.throttle.is_some()
-            && stored.spec.rollback.is_some() == object.spec.rollback.is_some()
-        {
-            return Ok(());
-        }
-        let observed = "the installed TimRepartition CRD has no throttle or rollback field";
-        Err(Failure::new(&OPERATION_UNSUPPORTED, observed)
-            .remedy("upgrade the CRDs and the operator, or omit --rows-per-second and --rollback-window"))
-    }
-
     /// Reads the node's status page through the API server, so that nothing but the API server has to be
     /// reachable.
     async fn ask(
@@ -522,9 +502,6 @@ impl Target for KubernetesTarget {
             field_manager: Some(labels::USER_MANAGER.into()),
             ..PostParams::default()
         };
-        if object.spec.throttle.is_some() || object.spec.rollback.is_some() {
-            self.check_fields_are_kept(&object).await?;
-        }
         let created = self.repartitions_api().create(&parameters, &object).await;
         created.map_err(|error| self.failure("create a TimRepartition", &error))
     }

@@ -69,11 +69,6 @@ fn check(latest: &RewindStatus, epoch: u64) -> Outcome<()> {
             format!("the latest rewind is {}, not {epoch}", latest.epoch),
             "check tim status",
         )
-    } else if latest.state.is_empty() {
-        (
-            "nodes before 0.5.0 take no acknowledgement".to_owned(),
-            "upgrade the nodes",
-        )
     } else if latest.n_lost_accounts.is_none() {
         (
             "the lost accounts have not been counted yet".to_owned(),

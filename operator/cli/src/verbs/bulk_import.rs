@@ -45,9 +45,6 @@ use window::Window;
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArguments) -> Outcome {
     let inputs = input::open_all(terminal, arguments).await?;
     let sender = Sender::connect(Endpoint::open(global, &arguments.admin).await?, arguments).await?;
-    if !sender.has_lookup() {
-        terminal.message("The node runs 0.4.0, which checks neither the order nor the content of messages; upgrade it first");
-    }
     for input in &inputs {
         if let Some(rule) = &input.id_rule {
             sender.check_id_rule(terminal, rule).await?;
@@ -64,7 +61,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
     }
     let spool = Spool::new()?;
     let is_catch_up = load::all(terminal, &sender, &inputs, &spool, &mut tally).await?;
-    let total = spool.sort(sender.has_lookup()).await?;
+    let total = spool.sort().await?;
     for mode in [mode]
         .into_iter()
         .chain((mode == Mode::Apply).then_some(Mode::Compare))
@@ -84,7 +81,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BulkImportArg
         let pass = Pass::new(mode, &inputs, &progress, checkpoint);
         send_all(&sender, &pass, &spool, &mut tally).await?;
         pass.finish();
-        if mode != Mode::Apply && sender.has_lookup() {
+        if mode != Mode::Apply {
             audit::budgets(&sender, &spool, &mut tally).await?;
             if is_catch_up {
                 audit::surplus(&sender, &spool, &mut tally).await?;

@@ -57,7 +57,6 @@ pub struct InvitationCode {
 
 #[derive(Deserialize)]
 struct Listed {
-    domain: Option<String>,
     registration: String,
     codes: Vec<InvitationCode>,
 }
@@ -74,15 +73,10 @@ pub async fn run(terminal: &Terminal, global: &Global, action: &InvitationsActio
     });
     let listed: Listed = call(&endpoint, Method::GET, &format!("{PATH}{query}"), "").await?;
     let codes: Vec<InvitationCode> = match action {
-        // An older node ignores the domain, and has no codes of tenants.
-        InvitationsAction::List(_) if options.domain.is_some() && listed.domain.is_none() => Vec::new(),
         InvitationsAction::List(_) => listed.codes,
         InvitationsAction::Create(new) => {
-            let mut body = json!({"uses": new.uses, "seconds": new.seconds, "note": new.note});
-            // An older node refuses the field, even if it is null.
-            if let Some(domain) = &options.domain {
-                body["domain"] = json!(domain);
-            }
+            let body =
+                json!({"uses": new.uses, "seconds": new.seconds, "note": new.note, "domain": options.domain});
             vec![call(&endpoint, Method::POST, PATH, &body.to_string()).await?]
         }
         InvitationsAction::Revoke(revoke) => {

@@ -173,7 +173,6 @@ impl Key {
                         .filter_map(|(field, value)| Some((field, value?))),
                 );
             }
-            // Nodes of 0.4.0 let the last record of a relation win.
             Record::Friendship(it) => key.rank = (it.state != FriendshipState::None).into(),
             Record::Block(_) => key.rank = 2,
             Record::Member(it) => {

@@ -114,11 +114,9 @@ impl Loader<'_> {
             self.count += length as i64;
             reading = read(items, self.count);
             let lookups = self.names.lookups(records.iter().map(|read| &read.record));
-            if self.sender.has_lookup() {
-                for lookup in lookups {
-                    let result = self.sender.look_up(&lookup).await?;
-                    self.names.learn(lookup, result);
-                }
+            for lookup in lookups {
+                let result = self.sender.look_up(&lookup).await?;
+                self.names.learn(lookup, result);
             }
             for read in &records {
                 self.tally.add_named_room(&read.record, &self.names);

@@ -91,7 +91,6 @@ pub(super) fn held_after(before: Option<String>, lines: &[Line], holding: &[usiz
 }
 
 pub(super) struct Sender {
-    /// `None` for a node of 0.4.0.
     pub(super) rewind_epoch: Option<u64>,
     pub(super) rewind_unconfirmed: bool,
     /// The parameters of every batch.
@@ -133,10 +132,6 @@ impl Sender {
         }
         let call = post("/import?mode=validate", LINES, b"");
         let result: BatchResult = endpoint.retrying(&call).await.map_err(stopped)?;
-        if result.rewind_epoch.is_none() && !options.is_empty() {
-            let failure = Failure::usage("the node does not know --late and --fallback-domain");
-            return Err(failure.remedy("upgrade the cluster to 0.5.0 or newer"));
-        }
         Ok(Self {
             rewind_epoch: result.rewind_epoch,
             rewind_unconfirmed: result.rewind_unconfirmed,
@@ -144,10 +139,6 @@ impl Sender {
             endpoint,
             file_bytes_max: result.file_bytes_max,
         })
-    }
-
-    pub(super) fn has_lookup(&self) -> bool {
-        self.rewind_epoch.is_some()
     }
 
     pub(super) async fn look_up(&self, lookup: &Lookup) -> Outcome<LookupResult> {
@@ -173,7 +164,7 @@ impl Sender {
             .and_then(|found| found.subject.strip_prefix("account:"));
         let mut id = defined.map(str::to_owned);
         // The cluster may refuse accounts in the default domain.
-        if id.is_none() && self.has_lookup() {
+        if id.is_none() {
             let lookup = Lookup {
                 accounts: vec![sample],
                 ..Lookup::default()
@@ -225,11 +216,7 @@ impl Sender {
 
     /// Sends all batches of a window, and returns their results in the window's order.
     pub(super) async fn window(&self, pass: &Pass<'_>, window: &Window) -> Outcome<Vec<Sent>> {
-        let (one, other) = if self.has_lookup() {
-            window.lanes()
-        } else {
-            window.batches.split_at(window.batches.len())
-        };
+        let (one, other) = window.lanes();
         let held = pass.held.lock().take();
         let lanes = (self.lane(pass, one, held), self.lane(pass, other, None));
         let ((mut all, of_one), (rest, of_other)) = futures::future::try_join(lanes.0, lanes.1).await?;
@@ -248,7 +235,7 @@ impl Sender {
         let mut all = Vec::new();
         for lines in batches {
             let first = &lines[0];
-            let is_held = self.has_lookup() && held.as_ref() == Some(&first.subject);
+            let is_held = held.as_ref() == Some(&first.subject);
             let sent = self.batch(pass, lines, is_held).await.map_err(|reason| {
                 let input = &pass.inputs[first.place.input].name;
                 let place = &first.place.text;

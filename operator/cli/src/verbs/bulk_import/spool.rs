@@ -101,14 +101,13 @@ impl Spool {
         .await
     }
 
-    /// Ends the adding, and returns the number of records. Unless names are resolved, one conversation can
-    /// have several subjects, so messages are sorted only by time.
-    pub(super) async fn sort(&self, is_resolved: bool) -> Outcome<u64> {
-        self.with(move |file| {
+    /// Ends the adding, and returns the number of records.
+    pub(super) async fn sort(&self) -> Outcome<u64> {
+        self.with(|file| {
             file.execute_batch(CONFLICTS)?;
             let sql = "INSERT INTO sorted (number) SELECT number FROM record
-                ORDER BY stage, CASE WHEN ?1 OR stage != ?2 THEN subject END, part, rank, number";
-            Ok(file.execute(sql, (is_resolved, Kind::Message as i64))? as u64)
+                ORDER BY stage, subject, part, rank, number";
+            Ok(file.execute(sql, ())? as u64)
         })
         .await
     }

@@ -31,7 +31,7 @@ async fn windows(rows: &[Value]) -> Vec<Window> {
         names.learn(lookup, result);
     }
     spool.add(records, &names).await.unwrap();
-    assert_eq!(spool.sort(true).await.unwrap(), rows.len() as u64);
+    assert_eq!(spool.sort().await.unwrap(), rows.len() as u64);
     let mut all = Vec::new();
     let mut window = Window::read(&spool, 0).await.unwrap();
     while let Some(end) = window.end() {

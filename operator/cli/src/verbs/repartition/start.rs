@@ -14,10 +14,10 @@ use crate::status::{Observation, RepartitionObservation};
 use crate::target::{Destination, Estimate, Request, find_cluster};
 use std::time::Duration;
 use tim_catalogue::command_line;
-use tim_catalogue::repartition::{AWAITING_STANDBYS, ONE_AT_A_TIME, OPERATION_UNSUPPORTED};
+use tim_catalogue::repartition::{AWAITING_STANDBYS, ONE_AT_A_TIME};
 use tim_core::repartition::{ASSUMED_COPY_RATE, LATER_PHASES_PER_COPY};
 use tim_plan::move_warnings;
-use tim_plan::repartition::{Concurrency, Kind, Movement, Start};
+use tim_plan::repartition::{Concurrency, Kind, Movement};
 use tokio::time::Instant;
 
 /// Without `--timeout`, how long running nodes may take to report the partition map.
@@ -109,9 +109,6 @@ impl Context<'_> {
         let summary = summary(request);
         if !options.dry_run {
             self.target.check_changeable(cluster).await?;
-            if self.target.is_local() {
-                check_supervisor_version(observed, request, options)?;
-            }
         }
         let estimate = self.target.estimate(cluster, request, options).await;
         let details = details(observed, request, options, &estimate);
@@ -162,26 +159,6 @@ impl Context<'_> {
         }
         Ok(Exit::Done)
     }
-}
-
-/// A `tim up` of the first release cannot read any repartition but a plain split. Its nodes reveal its
-/// version.
-pub(super) fn check_supervisor_version(
-    observed: &Observation,
-    request: &Request,
-    options: &StartOptions,
-) -> Outcome<()> {
-    let spec = request.object(&observed.cluster, &[], options).spec;
-    let is_plain = Start::new(String::new(), &spec).is_some_and(|start| start.is_plain_split());
-    let mut replies = observed.nodes.iter().filter_map(|node| node.reply.as_ref());
-    if is_plain || replies.any(|reply| reply.protocol_version_max > 1) {
-        return Ok(());
-    }
-    let observed = format!(
-        "{} runs an older version, which supports only a split with default options",
-        observed.cluster
-    );
-    Err(Failure::new(&OPERATION_UNSUPPORTED, observed).remedy("restart it with tim down and tim up"))
 }
 
 /// A merge within one database has no copy and no cutover, so options for those would be ignored.

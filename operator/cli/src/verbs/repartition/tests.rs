@@ -383,22 +383,3 @@ fn plan_warns_of_a_move_within_one_disk() {
     assert!(warns("postgresql", Some("d0")) && !warns("sqlite", Some("d2")));
     assert!(warns("sqlite", None) && !warns("postgresql", None));
 }
-
-#[test]
-fn older_local_cluster_accepts_only_a_plain_split() {
-    let check = |level, options: StartOptions| {
-        let mut observed = healthy();
-        for node in &mut observed.nodes {
-            node.reply.as_mut().unwrap().protocol_version_max = level;
-        }
-        let request = Request::split(&observed, 1024, Destination::New("d2".into())).unwrap();
-        start::check_supervisor_version(&observed, &request, &options).map_err(|failure| failure.code())
-    };
-    let reversible = || StartOptions {
-        rollback_window: Some(60),
-        ..StartOptions::default()
-    };
-    assert_eq!(check(1, StartOptions::default()), Ok(()));
-    assert_eq!(check(1, reversible()), Err("TIM-R110"));
-    assert_eq!(check(2, reversible()), Ok(()));
-}

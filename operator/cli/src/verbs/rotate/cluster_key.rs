@@ -5,13 +5,11 @@ use crate::arguments::RotateArguments;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::question::confirm;
-use crate::status::observation::NodeObservation;
 use crate::target::{Target, find_cluster};
 use crate::terminal::Terminal;
 use std::fmt::Display;
 use std::path::Path;
 use tim_catalogue::{command_line, configuration};
-use tim_core::feature::{Feature, FeatureLevel};
 use tim_federation::{ClusterId, Ed25519, Ed25519Key, KeyFile, KeyFileError, Network, Signer as _};
 use tim_local::file::{Readers, read_optional, write_atomically};
 use tim_plan::trust::new_federation_key;
@@ -30,7 +28,6 @@ pub(super) async fn in_cluster(
         return Err(refused(format!("{cluster} has no federation key"))
             .remedy("set spec.federation, and start the cluster once"));
     };
-    check_feature_level(&cluster, &target.observe(&cluster).await?.nodes)?;
     let rotation = Rotation::prepare(
         terminal,
         (&old, &spec.network),
@@ -41,25 +38,6 @@ pub(super) async fn in_cluster(
         return Err(refused("the key has changed meanwhile").remedy("run this command again"));
     }
     Ok(rotation.report(terminal, &cluster))
-}
-
-/// Nodes of an earlier version cannot start with the new file.
-fn check_feature_level(cluster: &str, nodes: &[NodeObservation]) -> Outcome<()> {
-    let feature = Feature::ClusterKeyRotation;
-    let replies = nodes.iter().filter_map(|node| node.reply.as_ref());
-    match replies.map(|reply| reply.protocol_version_min).max() {
-        Some(level) if FeatureLevel::clamped(level).enables(feature) => Ok(()),
-        None if nodes.iter().any(|node| node.pod_ready) => {
-            let observed = format!("no node of {cluster} could be queried for its feature level");
-            let remedy = "check that you may get pods/proxy and, with a NetworkPolicy, that \
-                spec.networkPolicy.adminFrom admits the API server; then run this command again";
-            Err(Failure::new(&command_line::NODES_NOT_QUERIED, observed).remedy(remedy))
-        }
-        _ => {
-            let observed = format!("no node of {cluster} reports feature level {}", feature.level());
-            Err(refused(observed).remedy("start the cluster, finish its upgrade, and check tim status"))
-        }
-    }
 }
 
 /// Rotates the key in a file, which the administrator distributes.
@@ -73,7 +51,7 @@ pub(super) fn in_file(
     let old = std::fs::read(path).map_err(|error| unreadable(&name, error))?;
     let rotation = Rotation::prepare(terminal, (&old, network), root_file, (&name, yes))?;
     write_atomically(path, &rotation.file, Readers::Owner).map_err(|error| Failure::unexpected(&error))?;
-    terminal.message("Give this file to every node. The cluster must be at feature level 3.");
+    terminal.message("Give this file to every node.");
     Ok(rotation.report(terminal, &name))
 }
 
@@ -171,31 +149,4 @@ fn refused(observed: impl Into<String>) -> Failure {
 
 fn unreadable(name: &str, error: impl Display) -> Failure {
     Failure::new(&configuration::UNREADABLE_FILE, format!("{name}: {error}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tim_proto::control::v1::StatusReply;
-
-    #[test]
-    fn ready_pods_that_cannot_be_queried_are_not_reported_as_an_old_cluster() {
-        for (pod_ready, level, expected) in [
-            (true, Some(3), Ok(())),
-            (true, Some(2), Err("TIM-L143")),
-            (false, None, Err("TIM-L143")),
-            (true, None, Err("TIM-L130")),
-        ] {
-            let node = NodeObservation {
-                pod_ready,
-                reply: level.map(|protocol_version_min| StatusReply {
-                    protocol_version_min,
-                    ..StatusReply::default()
-                }),
-                ..NodeObservation::default()
-            };
-            let checked = check_feature_level("chat", &[node]);
-            assert_eq!(checked.map_err(|failure| failure.code()), expected);
-        }
-    }
 }
