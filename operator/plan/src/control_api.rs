@@ -44,8 +44,6 @@ pub fn node_report(reply: StatusReply) -> NodeReport {
     NodeReport {
         state,
         version: reply.version,
-        feature_level_max: reply.protocol_version_max,
-        feature_level: reply.protocol_version_min,
         storage_key: reply.storage_key,
         rewind: reply.rewind,
         balance: None,

@@ -11,28 +11,6 @@ use crate::{
     repartition::{Kind, Movement},
 };
 
-/// The feature level from which the nodes divide ranges.
-const DIVIDE_FEATURE_LEVEL: u32 = 6;
-
-/// The slots that the nodes can move without those around them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Movable {
-    /// A range is divided where that is necessary.
-    AnyInterval,
-    /// Below feature level 6, a slot that stays moves out and back if a lower slot of its range must leave.
-    UpperPart,
-}
-
-impl Movable {
-    pub fn at(feature_level: u32) -> Self {
-        if feature_level >= DIVIDE_FEATURE_LEVEL {
-            Self::AnyInterval
-        } else {
-            Self::UpperPart
-        }
-    }
-}
-
 /// Returns a partition map as a sorted layout.
 pub fn of(ranges: &[ReportedRange]) -> Vec<Range> {
     let ranges = ranges.iter().map(|range| Range {
@@ -46,8 +24,8 @@ pub fn of(ranges: &[ReportedRange]) -> Vec<Range> {
 
 /// Returns the operations, in order, that turn the sorted `map` into `layout`, which may be in any order. No
 /// sequence of the available operations copies fewer slots.
-pub fn steps(map: &[Range], layout: &[Range], movable: Movable) -> Vec<Movement> {
-    converge(&mut map.to_vec(), layout, movable)
+pub fn steps(map: &[Range], layout: &[Range]) -> Vec<Movement> {
+    converge(&mut map.to_vec(), layout)
 }
 
 /// Like [`steps`], but first gives each of the intervals `[from, until)` to its databases, in their order.
@@ -85,9 +63,9 @@ pub fn steps_in_order(map: &[Range], layout: &[Range], intervals: &[(u32, u32)])
         let mut intermediate: Vec<Range> = ranges.collect();
         intermediate.sort_by_key(|range| range.from);
         intermediate.dedup();
-        steps.extend(converge(&mut map, &intermediate, Movable::AnyInterval));
+        steps.extend(converge(&mut map, &intermediate));
     }
-    steps.extend(converge(&mut map, layout, Movable::AnyInterval));
+    steps.extend(converge(&mut map, layout));
     steps
 }
 
@@ -97,14 +75,14 @@ pub(crate) fn holder(layout: &[Range], slot: u32) -> Option<&str> {
 }
 
 /// Changes `map` until it has reached `layout`, and returns the operations.
-fn converge(map: &mut Vec<Range>, layout: &[Range], movable: Movable) -> Vec<Movement> {
+fn converge(map: &mut Vec<Range>, layout: &[Range]) -> Vec<Movement> {
     let mut layout: Vec<&Range> = layout.iter().collect();
     layout.sort_by_key(|range| range.from);
     let mut steps = Vec::new();
     // Ranges are settled from the bottom up, so a merge never adds slots to a range that must still be split.
     let mut index = 0;
     while index < map.len() {
-        let Some(step) = next(map, index, &layout, movable) else {
+        let Some(step) = next(map, index, &layout) else {
             index += 1;
             continue;
         };
@@ -126,7 +104,7 @@ fn converge(map: &mut Vec<Range>, layout: &[Range], movable: Movable) -> Vec<Mov
 }
 
 /// Returns the next operation on `map[index]`, or `None` if that range is settled.
-fn next(map: &[Range], index: usize, layout: &[&Range], movable: Movable) -> Option<Movement> {
+fn next(map: &[Range], index: usize, layout: &[&Range]) -> Option<Movement> {
     let range = &map[index];
     let until = map.get(index + 1).map_or(SLOT_COUNT, |next| next.from);
     let lowest = layout.iter().rposition(|wanted| wanted.from <= range.from)?;
@@ -144,7 +122,7 @@ fn next(map: &[Range], index: usize, layout: &[&Range], movable: Movable) -> Opt
         source: range.database.clone(),
         target: target.clone(),
     };
-    if let Some(staying) = staying.filter(|_| movable == Movable::AnyInterval) {
+    if let Some(staying) = staying {
         return Some(movement(Kind::Divide, staying.from, &range.database));
     }
     let from = misplaced.map_or(range.from, |wanted| wanted.from.max(range.from));

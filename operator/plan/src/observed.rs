@@ -367,10 +367,6 @@ pub struct NodeReport {
     pub state: ReportedState,
     /// Version of the node binary.
     pub version: String,
-    /// Highest feature level that it supports.
-    pub feature_level_max: u32,
-    /// The active feature level.
-    pub feature_level: u32,
     /// Its storage key generations; `None` if it has not reported them.
     pub storage_key: Option<tim_proto::control::v1::StorageKeyStatus>,
     /// Changes when its process restarts.

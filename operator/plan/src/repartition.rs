@@ -41,8 +41,6 @@ const REQUEUE_BUSY: Duration = Duration::from_secs(2);
 const REQUEUE_IDLE: Duration = Duration::from_secs(600);
 /// How long a deletion waits for the nodes to clean up before the finalizer is removed regardless.
 const CLEANUP: SignedDuration = SignedDuration::from_mins(10);
-/// Nodes that do not support this feature level ignore the settings of a request instead of refusing them.
-const SETTINGS_FEATURE_LEVEL: u32 = 2;
 
 /// The input of [`plan`].
 #[derive(Debug, Clone)]
@@ -66,19 +64,13 @@ pub struct Observed {
 
 impl Observed {
     fn concurrency(&self) -> Concurrency {
-        let reports = self.nodes.iter().map(|(_, report)| report);
-        Concurrency::of(self.cluster.as_ref(), reports)
+        let cluster = self.cluster.as_ref();
+        Concurrency::new(cluster.and_then(|cluster| cluster.spec.partitioning.concurrent_moves))
     }
 
     fn running_nodes(&self) -> RunningNodes<'_> {
         let nodes = self.nodes.iter().map(|(name, report)| (name.as_str(), report));
         RunningNodes(nodes.collect())
-    }
-
-    /// Returns whether any node can only run a split with default settings.
-    fn has_old_nodes(&self) -> bool {
-        let mut nodes = self.nodes.iter();
-        nodes.any(|(_, report)| report.feature_level_max < SETTINGS_FEATURE_LEVEL)
     }
 }
 
@@ -199,14 +191,6 @@ impl Start {
             concurrent_max: 1,
             timed_hold: None,
         })
-    }
-
-    /// Returns whether it is a split with default settings, which every node version can run.
-    pub fn is_plain_split(&self) -> bool {
-        self.request.kind == Kind::Split
-            && self.rows_per_second == 0
-            && !self.manual_cutover
-            && self.rollback_window_seconds == 0
     }
 }
 
@@ -355,7 +339,7 @@ fn steer(observed: &Observed, report: &OperationReport) -> Option<Action> {
     if wants_cancel(observed, report) {
         return Some(Action::Cancel { operation_id });
     }
-    let settings = changed_settings(observed, report).filter(|_| !observed.has_old_nodes())?;
+    let settings = changed_settings(observed, report)?;
     Some(Action::Update {
         operation_id,
         settings,

@@ -383,16 +383,6 @@ causes! {
         severity: Stays,
     }
 
-    OVER_CAPACITY = "TIM-R141" {
-        name: "repartition_over_capacity",
-        reason: "OverCapacity",
-        what: "The plan would fill a database beyond its capacity.",
-        why: "One of its steps would leave the database less than a tenth of its capacity in spec.databases.",
-        meaning: "No step begins or cuts over, and the cluster keeps its partition map.",
-        remedy: "raise that database's capacity or add a database; below feature level 6, upgrade the nodes, so that no slots have to move out and back",
-        severity: Stays,
-    }
-
     TARGET_LOST_ROWS = "TIM-R142" {
         name: "repartition_target_lost_rows",
         reason: "TargetLostRows",

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 use tim_crds::cluster::Range;
 
 use super::Histogram;
-use crate::{
-    layout::{Movable, steps},
-    repartition::Movement,
-};
+use crate::{layout::steps, repartition::Movement};
 
 /// The fraction of its capacity above which a database is full. The rest is a reserve for chat.
 pub const USABLE: f64 = 0.9;
@@ -41,7 +38,7 @@ impl Space<'_> {
     /// Returns the intervals of slots that change their database, in an order that makes no database full.
     /// Returns `None` if it finds no such order.
     pub fn order(self, map: &[Range], layout: &[Range]) -> Option<Vec<(u32, u32)>> {
-        let mut pending = steps(map, layout, Movable::AnyInterval);
+        let mut pending = steps(map, layout);
         pending.retain(Movement::moves_data);
         // The fullest sources come first.
         let mut sizes = self.sizes(map);

@@ -150,22 +150,16 @@ fn pursue(
 ) -> (Outcome, Activity) {
     let observed = inputs.observed;
     let remaining = inputs.remaining(plan);
-    let overfilled = inputs
-        .measured
-        .and_then(|measured| measured.overfilled(&inputs.map, &remaining));
-    let wait = match &overfilled {
-        Some(report) => Some((BalanceState::Halted, describe(report))),
-        None => obstacle
-            .map(|reason| (BalanceState::Waiting, reason))
-            .or_else(|| wait(observed, plan)),
-    };
+    let wait = obstacle
+        .map(|reason| (BalanceState::Waiting, reason))
+        .or_else(|| wait(observed, plan));
     *unmet = wait.as_ref().map(|(_, reason)| reason.clone());
     let hold = unmet
         .as_deref()
         .or((!plan.started).then_some("starting the plan"));
     let fits = |steps: &[Movement]| {
         let measured = inputs.measured;
-        measured.is_some_and(|measured| measured.overfilled(&inputs.map, steps).is_none())
+        measured.is_some_and(|measured| measured.fits(&inputs.map, steps))
     };
     let mut outcome = layout::converge(
         observed,
@@ -192,9 +186,6 @@ fn pursue(
     plan.started |= wait.is_none() && !outcome.is_obstructed;
     if plan.started {
         progress::update(plan, &remaining, &observed.layout_steps);
-    }
-    if let Some(report) = overfilled {
-        outcome.state = State::Halted(report);
     }
     let activity = match (&outcome.state, wait) {
         (State::Halted(report), _) => (BalanceState::Halted, describe(report)),

@@ -21,7 +21,7 @@ use super::{balance, facts, sqlite};
 use crate::{
     action::Action,
     intent::{Intent, hash},
-    layout::{Movable, of, steps},
+    layout::{of, steps},
     observed::{Observed, ReportedRange},
     ownership::controller_reference,
     repartition::{Concurrency, Movement},
@@ -95,19 +95,12 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
     } else {
         partitioning.layout.clone()
     };
-    let remaining = steps(&map, &layout, movable(observed));
+    let remaining = steps(&map, &layout);
     converge(observed, &report.ranges, layout, &remaining, None, &|_| true)
 }
 
 pub(super) fn concurrency(observed: &Observed) -> Concurrency {
-    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
-    Concurrency::of(Some(&observed.cluster), reports)
-}
-
-/// The feature level never falls, but a node that is starting may not know it yet.
-pub(super) fn movable(observed: &Observed) -> Movable {
-    let reports = observed.nodes.iter().filter_map(|node| node.report.as_ref());
-    Movable::at(reports.map(|report| report.feature_level).max().unwrap_or(0))
+    Concurrency::new(observed.cluster.spec.partitioning.concurrent_moves)
 }
 
 pub(super) fn stored(observed: &Observed) -> Option<&LayoutPlan> {

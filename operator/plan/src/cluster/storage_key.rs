@@ -12,9 +12,6 @@ use crate::{
     trust::STORAGE_KEYS_MAX,
 };
 
-/// The feature level from which every node can read a ring of several keys.
-const FEATURE_LEVEL: u32 = 2;
-
 /// Length limit of `status.storageKey.message`.
 const MESSAGE_CHARACTERS_MAX: usize = 512;
 
@@ -54,16 +51,6 @@ fn check(observed: &Observed, ring: KeyRing, generation: u32) -> Request {
         return Request::Refuse(format!(
             "Secret {secret} is not managed by the operator; append the new key at the Secret's source"
         ));
-    }
-    let nodes = observed.nodes.iter().filter_map(|node| node.report.as_ref());
-    match nodes.map(|report| report.feature_level).max() {
-        None => return Request::Wait,
-        Some(level) if level < FEATURE_LEVEL => {
-            return Request::Refuse(format!(
-                "the cluster is at feature level {level}; finish the upgrade to level {FEATURE_LEVEL}"
-            ));
-        }
-        Some(_) => {}
     }
     // A different key in the place of a lost one would only hide the loss.
     if reports(observed).any(|report| report.loaded > ring.keys) {

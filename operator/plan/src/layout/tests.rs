@@ -26,12 +26,12 @@ fn ranges(map: &Map) -> Vec<ReportedRange> {
 }
 
 /// Plans the steps, with the given cells first.
-fn plan(map: &Map, layout: &Map, movable: Movable, first: &[(u32, u32)]) -> Vec<Movement> {
+fn plan(map: &Map, layout: &Map, first: &[(u32, u32)]) -> Vec<Movement> {
     let map = of(&ranges(map));
     let mut layout = of(&ranges(layout));
     layout.reverse();
     if first.is_empty() {
-        return steps(&map, &layout, movable);
+        return steps(&map, &layout);
     }
     let intervals = first
         .iter()
@@ -43,20 +43,10 @@ fn range_of(map: &Map, cell: u32) -> (&u32, &String) {
     map.range(..=cell).next_back().unwrap()
 }
 
-/// Returns the fewest cells that any sequence of operations copies. Without a divide, moving a cell takes
-/// along the rest of its range, so a cell that stays above one that leaves is copied twice.
-fn least_copied(map: &Map, layout: &Map, movable: Movable) -> u32 {
-    let leaves = |cell| range_of(map, cell).1 != range_of(layout, cell).1;
-    let copies = |cell| {
-        if leaves(cell) {
-            1
-        } else if movable == Movable::UpperPart && (*range_of(map, cell).0..cell).any(leaves) {
-            2
-        } else {
-            0
-        }
-    };
-    (0..CELLS).map(copies).sum()
+/// Returns the number of cells that change their database.
+fn least_copied(map: &Map, layout: &Map) -> u32 {
+    let leaves = |cell: &u32| range_of(map, *cell).1 != range_of(layout, *cell).1;
+    (0..CELLS).filter(leaves).count() as u32
 }
 
 fn copies(steps: &[Movement]) -> Vec<(u32, u32, &str)> {
@@ -81,16 +71,13 @@ proptest! {
     fn any_map_converges_on_any_layout_with_the_least_copying(
         start in any_map(),
         layout in any_map(),
-        (movable, first) in prop_oneof![
-            Just((Movable::UpperPart, Vec::new())),
-            (Just(Movable::AnyInterval), vec((0..CELLS, 1..CELLS), 0..4)),
-        ],
+        first in prop_oneof![Just(Vec::new()), vec((0..CELLS, 1..CELLS), 0..4)],
     ) {
-        let planned = plan(&start, &layout, movable, &first);
+        let planned = plan(&start, &layout, &first);
         let mut map = start.clone();
         for (index, step) in planned.iter().enumerate() {
             // The operator plans again after every step.
-            let again = plan(&map, &layout, movable, &first);
+            let again = plan(&map, &layout, &first);
             prop_assert_eq!(copies(&again), copies(&planned[index..]));
             prop_assert!(again.len() <= planned.len() - index && (again[0] == *step || !first.is_empty()));
             prop_assert_eq!(describe(&step.operation(), &ranges(&map)).ok(), Some(step.clone()));
@@ -99,7 +86,7 @@ proptest! {
                 Kind::Merge => map.remove(&(step.from / CELL)),
             };
         }
-        prop_assert!(plan(&map, &layout, movable, &first).is_empty());
+        prop_assert!(plan(&map, &layout, &first).is_empty());
         for cell in 0..CELLS {
             prop_assert_eq!(range_of(&map, cell).1, range_of(&layout, cell).1);
         }
@@ -108,7 +95,7 @@ proptest! {
         prop_assert!((&boundaries(&start) & &boundaries(&layout)).is_subset(&boundaries(&map)));
         let copying = planned.iter().filter(|step| step.moves_data());
         let copied: u32 = copying.map(|step| (step.until - step.from) / CELL).sum();
-        prop_assert_eq!(copied, least_copied(&start, &layout, movable));
+        prop_assert_eq!(copied, least_copied(&start, &layout));
     }
 }
 
@@ -152,7 +139,7 @@ fn common_changes_take_the_expected_steps() {
         ),
     ];
     for (start, layout, expected) in cases {
-        let planned: Vec<String> = plan(start, &layout, Movable::AnyInterval, &[])
+        let planned: Vec<String> = plan(start, &layout, &[])
             .iter()
             .map(Movement::to_string)
             .collect();

@@ -57,7 +57,6 @@ pub(super) fn waiting(observed: &Observed) -> Option<Report> {
         .or_else(|| nodes.mixed_versions())
         .or_else(|| Some(hold::of_plan(observed)?.1))
         .or_else(|| pending_repair(observed))
-        .or_else(|| (observed.has_old_nodes() && !start.is_plain_split()).then(old_nodes))
         .or_else(|| nodes.unreachable_database(&movement.source, &movement.target))
         .or_else(|| nodes.missing_leader())
 }
@@ -86,13 +85,6 @@ fn pending_repair(observed: &Observed) -> Option<Report> {
         .filter_map(|(_, report)| report.rewind.as_ref());
     let is_pending = !crate::rewind::latest(reports)?.repaired;
     is_pending.then(|| Report::new(&storage::REWOUND, "the repair after a rewind is in progress"))
-}
-
-fn old_nodes() -> Report {
-    Report::new(
-        &repartition::FEATURE_LEVEL_TOO_LOW,
-        "some nodes can only run a split with default settings; upgrade them with spec.image",
-    )
 }
 
 /// Reports an edit that the cluster's status does not reflect yet. It may withdraw or hold this repartition.
@@ -128,7 +120,6 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
         &repartition::STEP_REFUSED,
         &repartition::OPERATION_UNSUPPORTED,
         &repartition::UNKNOWN_SCHEMA,
-        &repartition::FEATURE_LEVEL_TOO_LOW,
         &repartition::RANGE_NOT_FOUND,
         &repartition::NOTHING_TO_MERGE,
         &repartition::NOT_REVERSIBLE,
@@ -193,10 +184,7 @@ pub(super) fn unapplied(observed: &Observed) -> Option<Report> {
         return Some(Report::new(&repartition::WINDOW_CLOSED, detail));
     }
     changed_settings(observed, report)?;
-    observed
-        .has_old_nodes()
-        .then(old_nodes)
-        .or_else(|| relayed_refusal(observed))
+    relayed_refusal(observed)
 }
 
 fn relayed_refusal(observed: &Observed) -> Option<Report> {

@@ -2,13 +2,9 @@
 //! reason for a wait, and to choose the steps of a layout.
 
 use jiff::Timestamp;
-use tim_crds::TimCluster;
 
 use super::{Movement, describe};
-use crate::observed::{Awaits, NodeReport, RepartitionSummary, ReportedRange};
-
-/// The feature level from which the nodes run repartitions concurrently.
-const CONCURRENCY_FEATURE_LEVEL: u32 = 6;
+use crate::observed::{Awaits, RepartitionSummary, ReportedRange};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Concurrency {
@@ -17,20 +13,10 @@ pub struct Concurrency {
 }
 
 impl Concurrency {
-    pub(crate) fn of<'a>(
-        cluster: Option<&TimCluster>,
-        reports: impl Iterator<Item = &'a NodeReport>,
-    ) -> Self {
-        let wanted = cluster.and_then(|cluster| cluster.spec.partitioning.concurrent_moves);
-        Self::new(wanted, reports.map(|report| report.feature_level))
-    }
-
-    /// Takes `partitioning.concurrentMoves`, and the feature level that each node reports. The level never
-    /// falls, but a node that is starting may not know it yet.
-    pub fn new(wanted: Option<u32>, mut feature_levels: impl Iterator<Item = u32>) -> Self {
-        let is_enabled = feature_levels.any(|level| level >= CONCURRENCY_FEATURE_LEVEL);
+    /// Takes `partitioning.concurrentMoves`.
+    pub fn new(wanted: Option<u32>) -> Self {
         Self {
-            limit: wanted.filter(|_| is_enabled).unwrap_or(1).max(1),
+            limit: wanted.unwrap_or(1).max(1),
         }
     }
 

@@ -11,11 +11,6 @@ use crate::{
     layout::step_number,
 };
 
-/// The feature level from which the nodes accept a hold.
-const HOLD_FEATURE_LEVEL: u32 = 6;
-/// The feature level from which they accept a [`TimedHold`].
-const TIMED_HOLD_FEATURE_LEVEL: u32 = 7;
-
 /// What a repartition leaves for later. Unlike a pause, a hold keeps copying recent changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Hold {
@@ -67,7 +62,7 @@ pub(super) fn at_window_end(observed: &Observed) -> Option<TimedHold> {
     let settings = balanced_cluster(observed)?.spec.partitioning.balance.as_ref()?;
     let from = next_closing(&settings.maintenance_windows, observed.now)?;
     let hold = outside_windows(settings);
-    has_level(observed, TIMED_HOLD_FEATURE_LEVEL).then_some(TimedHold { hold, from })
+    Some(TimedHold { hold, from })
 }
 
 /// Returns the hold that a running repartition needs now, with its reason.
@@ -93,30 +88,18 @@ pub(super) fn delay(observed: &Observed, report: &OperationReport) -> Option<Rep
     let (hold, reason) = wanted(observed, report)?;
     let is_delayed = match report.phase {
         ReadyToCutOver => true,
-        Verifying if !has_level(observed, HOLD_FEATURE_LEVEL) => true,
         PreparingTargets | Copying | CatchingUp | Verifying | Cleaning => hold == Hold::Copy,
         _ => false,
     };
     is_delayed.then_some(reason)
 }
 
-/// Adds the holds to the settings. Nodes that cannot hold a repartition pause it instead.
+/// Adds the holds to the settings.
 pub(super) fn apply(observed: &Observed, report: &OperationReport, settings: &mut Settings) {
-    if has_level(observed, HOLD_FEATURE_LEVEL) {
-        settings.hold = wanted(observed, report).map_or(Hold::None, |(hold, _)| hold);
-        settings.timed_hold = at_window_end(observed).filter(|_| !is_deleted(observed));
-    } else {
-        settings.paused |= delay(observed, report).is_some();
-    }
+    settings.hold = wanted(observed, report).map_or(Hold::None, |(hold, _)| hold);
+    settings.timed_hold = at_window_end(observed).filter(|_| !is_deleted(observed));
 }
 
 fn is_deleted(observed: &Observed) -> bool {
     observed.repartition.metadata.deletion_timestamp.is_some()
-}
-
-fn has_level(observed: &Observed, level: u32) -> bool {
-    observed
-        .nodes
-        .iter()
-        .any(|(_, report)| report.feature_level >= level)
 }

@@ -362,25 +362,6 @@ fn invalid_move_or_merge_is_reported_and_does_not_hold_the_queue() {
 }
 
 #[test]
-fn old_nodes_get_no_settings_that_they_would_ignore() {
-    let old = NodeReport {
-        feature_level_max: 1,
-        ..NodeReport::default()
-    };
-    let mut manual = observed();
-    manual.nodes = vec![("chat-0".into(), old)];
-    edit(&mut manual, json!({"cutover": {"policy": "Manual"}}));
-    assert_eq!(step(&mut manual).actions, [Action::AddFinalizer]);
-    assert!(phase_reason(&mut manual).contains("TIM-R115"));
-
-    let mut running = started(json!({}), RepartitionPhase::Copying);
-    running.nodes = manual.nodes;
-    edit(&mut running, json!({"paused": true}));
-    assert_eq!(step(&mut running).actions, []);
-    assert!(phase_reason(&mut running).starts_with("TIM-R115"));
-}
-
-#[test]
 fn settings_are_sent_until_the_nodes_report_them() {
     let mut observed = started(
         json!({"cutover": {"policy": "Manual"}}),
@@ -398,9 +379,15 @@ fn settings_are_sent_until_the_nodes_report_them() {
     assert_eq!(sent.actions, [update(wanted)]);
     assert_eq!(sent.status.observed_generation, Some(1));
 
-    observed.refusal = Some(("TIM-R115".into(), "level 1".into()));
+    observed.refusal = Some((
+        tim_catalogue::repartition::REQUEST_INVALID.code.into(),
+        "rate".into(),
+    ));
     let refused = step(&mut observed).status;
-    assert_eq!(refused.phase_reason.unwrap(), "TIM-R115 level 1");
+    assert_eq!(
+        refused.phase_reason.unwrap(),
+        format!("{} rate", tim_catalogue::repartition::REQUEST_INVALID.code)
+    );
     assert_eq!(refused.observed_generation, Some(2));
     assert!(!is_true(&refused.conditions, "SettingsAccepted"));
 
@@ -548,7 +535,6 @@ fn deletion_leaves_no_operation_waiting_for_an_administrator() {
 #[test]
 fn start_waits_for_the_repair_after_a_rewind() {
     let pending = NodeReport {
-        feature_level_max: 3,
         open_databases: vec!["d2".into()],
         rewind: Some(api::RewindStatus::default()),
         ..NodeReport::default()

@@ -17,7 +17,6 @@ fn observed(annotation: &str, keys: u32, (loaded, active, completed): (u32, u32,
     annotations.insert(ANNOTATION_STORAGE_KEY.into(), annotation.into());
     observed.secrets.storage_keys = Some(KeyRing { keys, managed: true });
     for report in observed.nodes.iter_mut().filter_map(|node| node.report.as_mut()) {
-        report.feature_level = 2;
         report.storage_key = Some(StorageKeyStatus {
             loaded,
             active,
@@ -59,12 +58,8 @@ fn unsafe_or_invalid_request_is_refused() {
         keys: 1,
         managed: false,
     });
-    let mut held = observed("2", 1, (1, 1, 1));
-    let reports = held.nodes.iter_mut().filter_map(|node| node.report.as_mut());
-    reports.for_each(|report| report.feature_level = 1);
     for (observed, reason) in [
         (unmanaged, "not managed by the operator"),
-        (held, "feature level 1"),
         (observed("2", 1, (2, 2, 2)), "has lost a key"),
         (observed("2026", 1, (1, 1, 1)), "from 1 to 256"),
         (observed("now", 1, (1, 1, 1)), "from 1 to 256"),

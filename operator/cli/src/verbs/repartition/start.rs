@@ -181,11 +181,7 @@ pub(super) fn check_options(request: &Request, options: &StartOptions) -> Outcom
 
 /// Returns a repartition that a new one would wait for.
 fn ahead<'a>(observed: &'a Observation, movement: &Movement) -> Option<&'a RepartitionObservation> {
-    let replies = observed.nodes.iter().filter_map(|node| node.reply.as_ref());
-    let concurrency = Concurrency::new(
-        observed.concurrent_moves,
-        replies.map(|reply| reply.protocol_version_min),
-    );
+    let concurrency = Concurrency::new(observed.concurrent_moves);
     let earlier = observed.repartitions.iter().map(|other| &other.summary);
     let first = concurrency.first_awaited(Some(movement), earlier, &observed.ranges())?;
     observed

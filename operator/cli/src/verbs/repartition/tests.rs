@@ -281,17 +281,14 @@ fn confirmation_shows_the_estimate_and_the_effect_of_each_option() {
 #[test]
 fn preview_queues_a_move_as_the_planner_will() {
     // The move is from d0 to d2.
-    for (level, databases, blocked, is_queued) in [
-        (5, ["d3", "d4"], false, true),
-        (6, ["d3", "d4"], false, false),
-        (6, ["d3", "d2"], false, true),
-        (5, ["d3", "d2"], true, false),
+    for (limit, databases, blocked, is_queued) in [
+        (1, ["d3", "d4"], false, true),
+        (2, ["d3", "d4"], false, false),
+        (2, ["d3", "d2"], false, true),
+        (1, ["d3", "d2"], true, false),
     ] {
         let mut observed = healthy();
-        observed.concurrent_moves = Some(2);
-        for node in &mut observed.nodes {
-            node.reply.as_mut().unwrap().protocol_version_min = level;
-        }
+        observed.concurrent_moves = Some(limit);
         observed.repartitions.push(crate::status::RepartitionObservation {
             name: "first".into(),
             phase: "Copying".into(),

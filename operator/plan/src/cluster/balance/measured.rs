@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use tim_catalogue::{
     Report,
-    repartition::{DATABASE_FULL, OVER_CAPACITY, UNEVEN},
+    repartition::{DATABASE_FULL, UNEVEN},
 };
 use tim_crds::{
     SLOT_COUNT, TimClusterSpec, Time,
@@ -21,8 +21,6 @@ use crate::{
     repartition::Movement,
 };
 
-/// The feature level of the first nodes that sample their databases.
-const SAMPLING_FEATURE_LEVEL: u32 = 5;
 /// A bucket's load is its size after this many days of its current writes.
 const HORIZON_DAYS: u64 = 28;
 /// Load that is spread over all slots, so that a nearly empty cluster is divided by slots and its first chats
@@ -50,12 +48,10 @@ impl<'a> Measured<'a> {
         let leader = reports
             .find(|report| report.leader)
             .ok_or("waiting for a leader of the control group")?;
-        let absence = if leader.feature_level_max < SAMPLING_FEATURE_LEVEL {
-            "the leader reports no measurements, which need nodes of 0.6.0 or later"
-        } else {
-            "waiting for the leader's measurements"
-        };
-        let reply = leader.balance.as_ref().ok_or(absence)?;
+        let reply = leader
+            .balance
+            .as_ref()
+            .ok_or("waiting for the leader's measurements")?;
         if let Some(cause) = &reply.cause {
             return Err(format!("sampling has failed: {} {}", cause.code, cause.detail));
         }
@@ -160,14 +156,9 @@ impl<'a> Measured<'a> {
         (growth > 0.0).then(|| (free / growth).min(FORECAST_DAYS_MAX) as u64)
     }
 
-    /// Reports a database that one of the steps would make full.
-    pub(super) fn overfilled(&self, map: &[Range], steps: &[Movement]) -> Option<Report> {
-        let name = self.space().overfilled(map, steps)?;
-        let detail = format!(
-            "databases: a step would fill \"{name}\" beyond {}",
-            usable(self.spec, name)?
-        );
-        Some(Report::new(&OVER_CAPACITY, detail))
+    /// Returns whether none of the steps would make a database full.
+    pub(super) fn fits(&self, map: &[Range], steps: &[Movement]) -> bool {
+        self.space().overfilled(map, steps).is_none()
     }
 
     /// Names the largest bucket as the cause of an uneven map.

@@ -10,7 +10,7 @@ use crate::{
     balance::{Verdict, Weights},
     cluster::layout::concurrency,
     intent::hash,
-    layout::{self, Movable, steps, steps_in_order},
+    layout::{self, steps_in_order},
     move_warnings,
     observed::{Observed, ReportedRange},
     repartition::Movement,
@@ -36,7 +36,6 @@ pub(super) struct Inputs<'a> {
     /// The weights of the databases that should hold data.
     pub(super) weights: Weights,
     stored: Option<&'a BalancePlan>,
-    movable: Movable,
 }
 
 impl<'a> Inputs<'a> {
@@ -49,7 +48,6 @@ impl<'a> Inputs<'a> {
             observed,
             ranges,
             map: layout::of(ranges),
-            movable: crate::cluster::layout::movable(observed),
             measured,
             weights: Weights::new(),
             stored: super::stored(observed).and_then(|status| status.plan.as_ref()),
@@ -116,10 +114,7 @@ impl<'a> Inputs<'a> {
     }
 
     fn steps(&self, layout: &[Range], order: &[(u32, u32)]) -> Vec<Movement> {
-        match self.movable {
-            Movable::AnyInterval => steps_in_order(&self.map, layout, order),
-            Movable::UpperPart => steps(&self.map, layout, self.movable),
-        }
+        steps_in_order(&self.map, layout, order)
     }
 
     /// Returns the plan, and the verdict on the map if that has led to no plan.
@@ -154,8 +149,7 @@ impl<'a> Inputs<'a> {
 
     fn still_holds(&self, plan: &BalancePlan, measured: &Measured<'_>) -> bool {
         let remaining = self.remaining(plan);
-        // Older nodes would get the same steps again, so that plan stays, and halts.
-        if self.movable == Movable::AnyInterval && measured.overfilled(&self.map, &remaining).is_some() {
+        if !measured.fits(&self.map, &remaining) {
             return false;
         }
         if plan.started {
@@ -241,8 +235,7 @@ impl<'a> Inputs<'a> {
         risks
     }
 
-    /// Names the targets that serve chat and whose space is unknown, the risks of the moves, and a
-    /// concurrency that has no effect.
+    /// Names the targets that serve chat and whose space is unknown, and the risks of the moves.
     pub(super) fn warnings(&self, steps: &[Movement]) -> Vec<String> {
         let copying = steps.iter().filter(|step| step.moves_data());
         let risks: BTreeSet<String> = copying.clone().flat_map(|step| self.risks(step)).collect();
@@ -251,15 +244,12 @@ impl<'a> Inputs<'a> {
         let is_unknown = |name: &&String| capacity(&self.observed.cluster.spec, name).is_none();
         let warning =
             |name| format!("{name} serves chat and has no capacity, so its free space is not checked");
-        let wanted = self.observed.cluster.spec.partitioning.concurrent_moves;
-        let is_limited = wanted.is_some_and(|wanted| wanted > concurrency(self.observed).limit);
         targets
             .into_iter()
             .filter(is_serving)
             .filter(is_unknown)
             .map(warning)
             .chain(risks)
-            .chain(is_limited.then(|| "moves run one at a time until the feature level is 6".to_owned()))
             .collect()
     }
 }

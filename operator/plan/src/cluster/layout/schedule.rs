@@ -2,10 +2,10 @@
 
 use tim_crds::cluster::Range;
 
-use super::{Retries, Steps, concurrency, movable};
+use super::{Retries, Steps, concurrency};
 use crate::{
     databases::enumerate,
-    layout::{self, Movable},
+    layout,
     observed::{Awaits, Dsn, Observed, RepartitionSummary, ReportedRange},
     repartition::{Kind, Movement, RunningNodes, describe},
 };
@@ -69,7 +69,7 @@ pub(super) fn reorder(
                 .clone()
                 .any(|other| other.may_share_database(step, ranges))
     };
-    if movable(obstacles.observed) != Movable::AnyInterval || !remaining.iter().any(has_obstacle) {
+    if !remaining.iter().any(has_obstacle) {
         return remaining.to_vec();
     }
     let map = layout::of(ranges);

@@ -96,17 +96,16 @@ fn repartition_starts_beside_others_up_to_the_limit_unless_they_share_a_database
     };
     let window = Some(Awaits::WindowEnd);
     let apart = running(["d1", "d3"], None);
-    // The split goes from d0 to d2. The feature level, the others, and whether it starts.
-    for (level, others, starts) in [
-        (6, vec![apart.clone()], true),
-        (5, vec![apart.clone()], false),
-        (6, vec![running(["d1", "d2"], None)], false),
-        (6, vec![running(["d0", "d3"], window)], false),
-        (6, vec![apart.clone(), running(["d4", "d5"], None)], false),
-        (6, vec![apart.clone(), running(["d4", "d5"], window)], true),
-        (6, vec![queued(Operation::move_to(524_288, "d3"))], true),
-        (6, vec![queued(Operation::merge(524_288))], false),
-        (6, vec![queued(Operation::move_to(7, "d3"))], false),
+    // The split goes from d0 to d2. The others, and whether it starts.
+    for (others, starts) in [
+        (vec![apart.clone()], true),
+        (vec![running(["d1", "d2"], None)], false),
+        (vec![running(["d0", "d3"], window)], false),
+        (vec![apart.clone(), running(["d4", "d5"], None)], false),
+        (vec![apart.clone(), running(["d4", "d5"], window)], true),
+        (vec![queued(Operation::move_to(524_288, "d3"))], true),
+        (vec![queued(Operation::merge(524_288))], false),
+        (vec![queued(Operation::move_to(7, "d3"))], false),
     ] {
         let mut observed = observed();
         observed
@@ -117,8 +116,6 @@ fn repartition_starts_beside_others_up_to_the_limit_unless_they_share_a_database
             .partitioning
             .concurrent_moves = Some(2);
         let report = NodeReport {
-            feature_level: level,
-            feature_level_max: level,
             open_databases: vec!["d2".into()],
             knows_leader: true,
             ..NodeReport::default()
@@ -129,7 +126,7 @@ fn repartition_starts_beside_others_up_to_the_limit_unless_they_share_a_database
             Some(Action::Start(start)) => Some(start.concurrent_max),
             _ => None,
         };
-        assert_eq!(limit, starts.then_some(2), "{level} {:?}", observed.others);
+        assert_eq!(limit, starts.then_some(2), "{:?}", observed.others);
     }
 }
 

@@ -619,17 +619,6 @@ fn layouts() -> Vec<Case<Site>> {
             },
         ),
         case(
-            "TIM-R141",
-            "raise that database's capacity",
-            |site| {
-                site.feature_level = 5;
-                site.usage.bytes.fill(0);
-                site.usage.bytes[192] = 23 * GIB;
-                set_capacities(site, ["20Gi", "40Gi"]);
-            },
-            |site| set_capacities(site, ["40Gi", "40Gi"]),
-        ),
-        case(
             "TIM-R143",
             "add a database",
             |site| set_capacities(site, ["130Gi", "130Gi"]),
@@ -726,15 +715,13 @@ fn links() -> Vec<Case<Site>> {
 #[test]
 fn node_on_sqlite_that_gets_databases_and_replicas_in_one_edit_moves_its_data_and_then_adds_the_pods() {
     let layout = ranges(&[(0, "d1"), (1_024, "d0")]);
-    for (partitioning, feature_level) in [
-        (json!({}), 7),
-        (json!({}), 5),
-        (json!({"layout": layout}), 7),
-        (json!({"mode": "Declarative", "layout": layout}), 7),
-        (json!({"mode": "Balanced"}), 7),
+    for partitioning in [
+        json!({}),
+        json!({"layout": layout}),
+        json!({"mode": "Declarative", "layout": layout}),
+        json!({"mode": "Balanced"}),
     ] {
         let mut site = Site::new(Model::new(json!({})), &[(0, "sqlite")]);
-        site.feature_level = feature_level;
         site.run(8);
         assert!(site.has_result());
         site.declare(&["d0", "d1"]);

@@ -170,10 +170,6 @@ fn of_the_cluster() -> Vec<Case<Request>> {
         repaired("TIM-R112", "complete or revert the rolling update", |request| {
             request.observed.nodes[0].1.version = "newer".into()
         }),
-        repaired("TIM-R115", "upgrade all nodes", |request| {
-            request.ask(Operation::merge(HALF));
-            request.change_nodes(|report| report.feature_level_max = 1);
-        }),
         repaired("TIM-N104", "check the log", |request| {
             request.observed.known = OperationLookup::Silence
         }),

@@ -39,7 +39,6 @@ pub(super) struct Site {
     /// How the steps end.
     pub(super) outcome: Phase,
     pub(super) usage: SlotUsage,
-    pub(super) feature_level: u32,
     pub(super) rewind: Option<RewindStatus>,
     /// Changes every observation, for a fault outside the spec.
     pub(super) fault: fn(&mut Observed),
@@ -72,7 +71,6 @@ impl Site {
                 written_bytes_per_day: vec![0; BUCKETS],
                 ..SlotUsage::default()
             },
-            feature_level: 7,
             rewind: None,
             fault: |_| {},
             built: None,
@@ -131,8 +129,6 @@ impl Site {
             report.ranges = self.reported_ranges();
             report.open_databases = self.dsns.current.keys().cloned().collect();
             report.leader = index == 0;
-            report.feature_level = self.feature_level;
-            report.feature_level_max = self.feature_level;
             report.rewind.clone_from(&self.rewind);
             report.directory_peers = Some(1);
             report.balance = Some(BalanceReply {

@@ -134,8 +134,6 @@ fn plan_needs_measurements_its_target_and_its_window() {
     let settings = world.observed.cluster.spec.partitioning.balance.as_mut().unwrap();
     settings.maintenance_windows[0].start = opening.strftime("%H:%M").to_string();
     let reply = world.leader().balance.take();
-    world.rests(State::Measuring, "0.6.0");
-    world.leader().feature_level_max = 5;
     world.rests(State::Measuring, "waiting for the leader's measurements");
     world.leader().balance.clone_from(&reply);
     world.rests(State::Waiting, "maintenance window");
@@ -158,7 +156,6 @@ fn plan_needs_measurements_its_target_and_its_window() {
 #[test]
 fn capacity_limits_a_share_and_growth_replaces_a_plan_that_no_longer_fits() {
     let mut world = World::balanced(3, Value::Null);
-    world.leader().feature_level = 6;
     world.database(1).capacity = Some("200Gi".into());
     assert_eq!(world.settle(), FIRST);
     let plan = world.rests(State::Moving, "").plan.unwrap();
@@ -208,27 +205,19 @@ fn overfull_database_is_degraded_until_a_plan_has_relieved_it() {
 }
 
 #[test]
-fn large_room_stays_in_place_and_older_nodes_halt_before_they_would_move_it() {
-    for level in [5, 6] {
-        let mut world = World::balanced(1, json!({"approval": "Manual"}));
-        world.leader().feature_level = level;
-        world.usage().bytes.fill(0);
-        world.usage().written_bytes_per_day.fill(0);
-        world.usage().bytes[192] = 23 * GIB;
-        world.database(0).capacity = Some("20Gi".into());
-        world.database(1).capacity = Some("40Gi".into());
-        if level == 5 {
-            world.rests(State::Halted, "TIM-R141");
-        } else {
-            assert_eq!(world.rests(State::AwaitingApproval, "").plan.unwrap().bytes, 0);
-        }
-    }
+fn large_room_stays_in_place() {
+    let mut world = World::balanced(1, json!({"approval": "Manual"}));
+    world.usage().bytes.fill(0);
+    world.usage().written_bytes_per_day.fill(0);
+    world.usage().bytes[192] = 23 * GIB;
+    world.database(0).capacity = Some("20Gi".into());
+    world.database(1).capacity = Some("40Gi".into());
+    assert_eq!(world.rests(State::AwaitingApproval, "").plan.unwrap().bytes, 0);
 }
 
 #[test]
 fn plan_that_needs_a_further_one_keeps_its_id_through_new_samples() {
     let mut world = World::balanced(1, json!({"approval": "Manual"}));
-    world.leader().feature_level = 6;
     world.usage().bytes[64] = 60 * GIB;
     world.database(0).capacity = Some("100Gi".into());
     world.database(1).capacity = Some("380Gi".into());

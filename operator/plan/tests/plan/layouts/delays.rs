@@ -16,7 +16,7 @@ use tim_crds::{
     cluster::{BalanceState, PartitioningMode, Range},
 };
 use tim_plan::{
-    layout::{self, Movable},
+    layout,
     observed::{Node, RepartitionSummary, ReportedRange, ReportedState},
     plan,
     repartition::{self, Action, Hold, Kind, Movement, OperationLookup, OperationReport, Start, describe},
@@ -164,8 +164,6 @@ impl History {
             }
             let report = node.report.as_mut().unwrap();
             report.ranges = self.ranges();
-            report.feature_level = 7;
-            report.feature_level_max = 7;
             report.open_databases.retain(|name| !now.down.contains(name));
             report.leader &= !now.has_no_leader;
             report.knows_leader = !now.has_no_leader;
@@ -364,7 +362,7 @@ impl History {
         let balance = cluster.status.as_ref().and_then(|status| status.balance.as_ref());
         let planned = balance.and_then(|balance| balance.plan.as_ref());
         let wanted = planned.map_or(&cluster.spec.partitioning.layout, |plan| &plan.layout);
-        let mut steps = layout::steps(&self.map, wanted, Movable::AnyInterval);
+        let mut steps = layout::steps(&self.map, wanted);
         steps.retain(Movement::moves_data);
         steps
     }

@@ -28,7 +28,7 @@ const ROUNDS_MAX: usize = 3_000;
 const EDITED_ROUNDS: usize = 60;
 
 impl World {
-    /// Declares the databases `d0`, `d1` and so on, which nodes at feature level 6 have opened.
+    /// Declares the databases `d0`, `d1` and so on, which the nodes have opened.
     pub(super) fn set_databases(&mut self, count: usize) {
         let names: Vec<String> = (0..count).map(|number| format!("d{number}")).collect();
         let database = |name: &String| -> Database {
@@ -39,7 +39,6 @@ impl World {
         self.observed.databases = names.iter().map(|name| (name.clone(), dsn.clone())).collect();
         for report in self.observed.nodes.iter_mut().flat_map(|node| &mut node.report) {
             report.open_databases.clone_from(&names);
-            report.feature_level = 6;
         }
     }
 

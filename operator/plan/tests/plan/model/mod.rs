@@ -263,7 +263,6 @@ impl Model {
             ],
             map_version: 1,
             open_databases: vec!["d0".into(), "d1".into()],
-            feature_level_max: 2,
             voters: self.voters.iter().cloned().collect(),
             applied_index: 1,
             knows_leader: true,
