@@ -9,16 +9,7 @@ import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
 import { isNetworkId, mentionsAccount } from "@timcluster/client";
-import {
-  byRecency,
-  contactOf,
-  isLocal,
-  isPrivate,
-  keyOf,
-  mentionCount,
-  SYSTEM,
-  unlisted,
-} from "./conversations/summaries.js";
+import { byRecency, contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
 import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
@@ -165,7 +156,7 @@ export class Chat {
     return this.conversations.reduce((sum, summary) => {
       const { conversation, contact, invited, muted, unread, markedUnread } = summary;
       const isRequest = contact === "incoming" || invited;
-      const count = isRequest ? 1 : Math.max(muted ? 0 : unread, mentionCount(summary), markedUnread ? 1 : 0);
+      const count = isRequest ? 1 : Math.max(muted ? 0 : unread, summary.mentions, markedUnread ? 1 : 0);
       return sum + count + this.applicants.of(conversation.room).length;
     }, 0);
   }

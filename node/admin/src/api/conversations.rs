@@ -62,7 +62,7 @@ pub(super) struct Conversation {
     preview: Option<Message>,
     /// Number of unread messages, at most 100.
     unread: i32,
-    /// How many of those mention the account. Omitted if none does.
+    /// Mentions of the account that its read position does not cover, at most 100. Omitted if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     mentions: Option<i32>,
     /// Number of the newest message that the account has cleared.

@@ -19,7 +19,7 @@ pub(super) struct UnreadTotal {
     conversations: i64,
     /// Unread messages in muted conversations.
     muted_messages: i64,
-    /// Unread messages that mention the account, in any conversation.
+    /// Mentions of the account that its read positions do not cover, at most 100 per conversation.
     mentions: i64,
 }
 

@@ -68,7 +68,7 @@ pub struct Conversation {
     pub preview: Option<Item>,
     /// The number of unread messages, at most 100.
     pub unread: u32,
-    /// How many of them mention this account.
+    /// The number of `unseen_mentions`.
     pub mentions: u32,
     /// The newest message that this account has read, or 0.
     pub read_mid: i64,

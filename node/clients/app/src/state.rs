@@ -357,14 +357,13 @@ impl State {
         if entry.preview.as_ref().and_then(|preview| preview.mid) < Some(mid) {
             if item.sender == me {
                 entry.unread = 0;
-                entry.mentions = 0;
             } else if mid > entry.read_mid {
                 entry.unread = UNREAD_MAX.min(entry.unread + 1);
-                entry.mentions = UNREAD_MAX.min(entry.mentions + u32::from(is_mention(&item, &me)));
                 if is_mention(&item, &me) {
                     let unseen = &mut entry.unseen_mentions;
                     unseen.push(crate::UnseenMention { mid, read_mid: mid });
                     unseen.drain(..unseen.len().saturating_sub(UNREAD_MAX as usize));
+                    entry.mentions = unseen.len() as u32;
                 }
             }
             entry.timestamp = item.timestamp;
@@ -532,7 +531,7 @@ pub(crate) struct Window {
     pub(crate) gap_end: Option<i64>,
 }
 
-pub(crate) fn is_mention(item: &Item, me: &str) -> bool {
+fn is_mention(item: &Item, me: &str) -> bool {
     item.mentions
         .iter()
         .any(|account| account == me || account == "*")

@@ -18,7 +18,7 @@ pub use self::streams::StreamWriter;
 use crate::complete::{Item, Outgoing, TimelineChange, TimelineDetails, TimelineSnapshot};
 use crate::connection::Core;
 use crate::diff::{Step, diff};
-use crate::state::{Span, State, UNREAD_MAX, is_mention};
+use crate::state::{Span, State, UNREAD_MAX};
 use crate::store::files::{self, NewFile};
 use crate::timeline_state::{Action, END, Input, Messages as _, Unsent};
 use crate::{ConversationId, Error, ItemState, Receipt, Result, convert, media};
@@ -185,7 +185,6 @@ impl Timeline {
                 .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?;
             later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
             let unread = later.len() as u32;
-            let mentions = later.iter().filter(|item| is_mention(item, me)).count() as u32;
             let local = state.edit(&id)?;
             let (newest, Some(listed)) = (local.timeline.newest.min(mid), &mut local.listed) else {
                 return Ok(());
@@ -199,10 +198,10 @@ impl Timeline {
             }
             if position > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
                 entry.unread = unread;
-                entry.mentions = mentions;
                 entry
                     .unseen_mentions
                     .retain(|mention| mention.read_mid > position);
+                entry.mentions = entry.unseen_mentions.len() as u32;
                 entry.read_mid = position;
                 listed.unsent_read_mid = Some(position).filter(|_| id != ConversationId::System);
             }

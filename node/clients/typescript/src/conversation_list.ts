@@ -30,18 +30,12 @@ export interface SavedList {
   items: WireConversation[];
 }
 
-/** A message from another account. */
-interface Received {
-  mid: number;
-  isMention: boolean;
-}
-
 /** The merged events of one conversation. Their order and duplicates do not matter, except for `preferences`. */
 export interface Changes {
   /** The newest message. */
   preview?: Message;
-  /** The newest messages after `sentMid`, oldest first, and at most `UNREAD_MAX`. */
-  received?: Received[];
+  /** The `mid`s of the newest messages from others after `sentMid`, in order, and at most `UNREAD_MAX`. */
+  received?: number[];
   /** The `mid`s of the newest messages that mention this account, in order. Neither its own nor later ones displace them. */
   mentioned?: number[];
   /** The newest message from this account. The server counts only later ones as unread. */
@@ -52,8 +46,6 @@ export interface Changes {
   /** Whether something else has changed, which may have removed messages. */
   isStale?: boolean;
 }
-
-type Counts = Pick<ConversationSummary, "unread" | "mentions">;
 
 export class ConversationList {
   #account: string;
@@ -198,8 +190,7 @@ export class ConversationList {
 export function afterMessage(message: Message, me: string): Changes {
   const [{ mid, from }, preview] = [message, { ...message, data: undefined }];
   if (from === me) return { preview, sentMid: mid };
-  const isMention = mentionsAccount(message, me);
-  return { preview, received: [{ mid, isMention }], mentioned: isMention ? [mid] : [] };
+  return { preview, received: [mid], mentioned: mentionsAccount(message, me) ? [mid] : [] };
 }
 
 /** Pinned first, then by latest activity. */
@@ -211,13 +202,12 @@ const worse = (a: Accuracy, b: Accuracy) => (a > b ? a : b);
 /** The synced summary accounts for all messages up to this `mid`. */
 const endOf = ({ preview, clearedMid }: ConversationSummary) => Math.max(preview?.mid ?? 0, clearedMid);
 
-const between = (messages: Received[], after: number, upTo = Infinity) =>
-  messages.filter(({ mid }) => mid > after && mid <= upTo);
+const between = (mids: number[], after: number, upTo = Infinity) => mids.filter((mid) => mid > after && mid <= upTo);
 
 function merge(earlier: Changes = {}, later: Changes = {}): Changes {
   const highest = (name: "sentMid" | "readMid" | "peerReadMid") => Math.max(earlier[name] ?? 0, later[name] ?? 0);
-  const byMid = new Map([...(earlier.received ?? []), ...(later.received ?? [])].map((each) => [each.mid, each]));
-  const received = between([...byMid.values()], highest("sentMid")).sort((a, b) => a.mid - b.mid);
+  const mids = new Set([...(earlier.received ?? []), ...(later.received ?? [])]);
+  const received = between([...mids], highest("sentMid")).sort((a, b) => a - b);
   const mentioned = new Set([...(earlier.mentioned ?? []), ...(later.mentioned ?? [])]);
   return {
     preview: (later.preview?.mid ?? 0) > (earlier.preview?.mid ?? 0) ? later.preview : earlier.preview,
@@ -241,18 +231,21 @@ function project(synced: ConversationSummary, changes: Changes): [ConversationSu
   const position = Math.max(synced.readMid, readMid);
   const added = mentioned.filter((mid) => mid > endOf(synced)).map((mid) => ({ mid, readMid: mid }));
   const preview = changes.preview && changes.preview.mid > endOf(synced) ? changes.preview : undefined;
-  let [counts, accuracy] = countUnread(synced, changes);
+  let [unread, accuracy] = countUnread(synced, changes);
   // There, a `mid` does not show which messages a sync, a read position or an own message covers.
   const isReplicated = Math.max(changes.preview?.mid ?? 0, readMid, peerReadMid) >= REPLICATED_MID_MIN;
   // An open friend request competes with the messages for the preview.
   const hasRequest = synced.contact === "incoming" || synced.contact === "outgoing";
   if (isReplicated || (preview && hasRequest)) accuracy = worse(accuracy, Accuracy.Approximate);
   if (isStale || (preview && synced.invited)) accuracy = Accuracy.Unknown;
+  const mentions = [...(synced.unseenMentions ?? []), ...added].slice(-UNSEEN_MENTIONS_MAX);
+  const unseenMentions = unseenAfter(mentions, position);
   const summary = {
     ...synced,
-    ...counts,
+    unread,
+    mentions: unseenMentions?.length ?? 0,
     ...(preview && { preview, timestamp: Math.max(synced.timestamp, preview.timestamp) }),
-    unseenMentions: unseenAfter([...(synced.unseenMentions ?? []), ...added].slice(-UNSEEN_MENTIONS_MAX), position),
+    unseenMentions,
     readMid: position,
     peerReadMid: Math.max(synced.peerReadMid, peerReadMid),
     pinned: preferences?.pinned ?? synced.pinned,
@@ -262,28 +255,21 @@ function project(synced: ConversationSummary, changes: Changes): [ConversationSu
   return [summary, accuracy];
 }
 
-function countUnread(synced: ConversationSummary, changes: Changes): [Counts, Accuracy] {
+function countUnread(synced: ConversationSummary, changes: Changes): [number, Accuracy] {
   const { received = [], sentMid = 0, readMid = 0 } = changes;
   const [end, position, hasRead] = [endOf(synced), Math.max(synced.readMid, readMid), readMid > synced.readMid];
   const newer = between(received, Math.max(end, position));
   const countsOnlyNewer =
     synced.unread === 0 || sentMid > end || (hasRead && readMid >= end) || newer.length === UNREAD_MAX;
-  if (countsOnlyNewer) return [count(newer), Accuracy.Exact];
+  if (countsOnlyNewer) return [newer.length, Accuracy.Exact];
 
   const unread = Math.min(synced.unread + newer.length, UNREAD_MAX);
-  const sum = { unread, mentions: Math.min(synced.mentions + count(newer).mentions, unread) };
-  // At the cap, each new message displaces an old one, which may be a mention.
-  const keepsMentions = synced.mentions === 0 || synced.unread + newer.length <= UNREAD_MAX;
-  if (!hasRead && keepsMentions) return [sum, Accuracy.Exact];
+  if (!hasRead) return [unread, Accuracy.Exact];
 
-  // The synced counts can be split only if this client has received the messages behind them.
+  // The synced count can be split only if this client has received the messages behind it.
   const older = between(received, position, end);
   const hasAllUnread = synced.unread < UNREAD_MAX && between(received, synced.readMid, end).length === synced.unread;
   const hasNoGap = older.length === end - position;
-  if (hasAllUnread || hasNoGap) return [count([...older.slice(-synced.unread), ...newer]), Accuracy.Exact];
-  return [sum, hasRead ? Accuracy.Unknown : Accuracy.Approximate];
-}
-
-function count(unread: Received[]): Counts {
-  return { unread: unread.length, mentions: unread.filter(({ isMention }) => isMention).length };
+  if (hasAllUnread || hasNoGap) return [Math.min(older.length, synced.unread) + newer.length, Accuracy.Exact];
+  return [unread, Accuracy.Unknown];
 }

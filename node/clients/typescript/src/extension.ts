@@ -51,7 +51,7 @@ export interface ConversationSummary {
   preview?: Message;
   /** At most 100. */
   unread: number;
-  /** How many of the `unread` messages mention this account. */
+  /** The number of `unseenMentions`. */
   mentions: number;
   /** The newest 100, oldest first, however many messages follow. Undefined if there is none, and before version 0.8.0. */
   unseenMentions?: readonly UnseenMention[];

@@ -8,6 +8,7 @@ const settled = () => new Promise(setImmediate);
 const item = (peer, mid, fields) => ({ key: peer, peer, timestamp: mid * 1e6, preview: { mid }, unread: 0, ...fields });
 const message = (account, mid, from = account) => ({ conversation: { account }, from, mid, odType: 1, timestamp: mid });
 const mention = (account, mid) => ({ ...message(account, mid), mentions: ["me"] });
+const unseen = (...mids) => ({ mentions: mids.length, unseenMentions: mids.map((mid) => ({ mid, readMid: mid })) });
 const [A, REPLICATED] = [{ account: "a" }, 2 ** 32];
 
 /** Returns a started synchronizer whose requests wait for `respond`, on a clock that only `advance` moves. */
@@ -94,11 +95,11 @@ test("the next sync depends on the accuracy of the prediction", async (context) 
     ["duplicate", { unread: 2 }, receive(5), [2, 0], 60_000],
     ["cleared message", { preview: undefined, clearedMid: 7 }, receive(6), [0, 0], 60_000],
     ["message that is read already", { readMid: 7 }, receive(6), [0, 0], 60_000],
-    ["own message", { unread: 2, mentions: 1 }, receive(6, "me"), [0, 0], 60_000],
+    ["own message", { unread: 2, ...unseen(5) }, receive(6, "me"), [0, 1], 60_000],
     ["old own message", { unread: 2 }, receive(3, "me"), [2, 0], 60_000],
     ["repeated read", { unread: 2, readMid: 3 }, read(3), [2, 0], 60_000],
     ["cap", { unread: 100 }, receive(6), [100, 0], 60_000],
-    ["cap with a mention", { unread: 100, mentions: 1 }, receive(6), [100, 1], 5000],
+    ["cap with a mention", { unread: 100, ...unseen(1) }, receive(6), [100, 1], 60_000],
     ["friend request", { contact: "incoming" }, receive(6), [1, 0], 5000],
     ["replicated message", replicated, receive(REPLICATED + 6), [1, 0], 5000],
     ["late message", replicated, receive(REPLICATED + 4), [0, 0], 5000],
@@ -130,7 +131,7 @@ test("a partial read needs a sync only if messages after it may be missing", asy
     for (const mid of mids) sync.message((mid === 6 ? mention : message)("a", mid), "me");
     change?.(sync);
     await advance(60_000);
-    await respond({ conversations: [item("a", 6, { unread: 3, mentions: 1 })], token: "2" });
+    await respond({ conversations: [item("a", 6, { unread: 3, ...unseen(6) })], token: "2" });
     sync.read(A, "me", readMid, "me");
     assert.deepEqual([name, counts(), nextSyncIn()], [name, expected, delay]);
     context.mock.restoreAll();
@@ -144,7 +145,7 @@ test("thousands of events between two syncs lose no prediction", async (context)
   sync.message(message("b", 2), "me");
   for (let mid = 2; mid <= 2000; mid++) sync.message((mid % 10 ? message : mention)("a", mid), "me");
   await respond({ conversations: [item("c", 1)], token: "2" });
-  assert.deepEqual([shown(), counts()], ["a100,b1,c0", [100, 10]]);
+  assert.deepEqual([shown(), counts()], ["a100,b1,c0", [100, 100]]);
   sync.read(A, "me", 1975, "me");
   assert.deepEqual(counts(), [25, 3]);
 });
@@ -153,13 +154,14 @@ test("an unseen mention outlasts later and own messages, until a read covers it"
   const { respond, advance, nextSyncIn, sync } = await setUp(context);
   const unseen = () => sync.list.get(A).unseenMentions?.map(({ mid }) => mid);
   const byEdit = { mid: 1, readMid: 3 };
-  await respond({ conversations: [item("a", 2, { unseenMentions: [byEdit] })], token: "1" });
+  await respond({ conversations: [item("a", 2, { mentions: 1, unseenMentions: [byEdit] })], token: "1" });
   sync.message(mention("a", 4), "me");
   for (let mid = 5; mid <= 10_004; mid++) sync.message(message("a", mid, mid % 1000 ? "a" : "me"), "me");
   sync.read(A, "me", 2, "me");
   assert.deepEqual(unseen(), [1, 4]);
   await advance(60_000);
-  await respond({ conversations: [item("a", 10_004, { unseenMentions: [byEdit, { mid: 4, readMid: 4 }] })], token: "2" });
+  const both = { mentions: 2, unseenMentions: [byEdit, { mid: 4, readMid: 4 }] };
+  await respond({ conversations: [item("a", 10_004, both)], token: "2" });
   const { items } = sync.list;
   sync.message(mention("a", 4), "me");
   assert.equal(sync.list.items, items);
@@ -272,7 +274,8 @@ class ModelConversation {
     if (!newest || newest.mid <= this.hiddenMid) return undefined;
     const answered = visible.findLastIndex(({ from, mid }) => from === "me" || mid <= state.readMid);
     const unread = visible.slice(answered + 1).slice(-100);
-    const counts = { unread: unread.length, mentions: unread.filter(({ mentions }) => mentions).length };
+    const mentioning = visible.filter(({ from, mid, mentions }) => mentions && from !== "me" && mid > state.readMid);
+    const counts = { unread: unread.length, ...unseen(...mentioning.slice(-100).map(({ mid }) => mid)) };
     return item(peer, newest.mid, { preview: { mid: newest.mid, dataString: newest.text }, ...state, ...counts });
   }
 }

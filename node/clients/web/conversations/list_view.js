@@ -1,7 +1,7 @@
 // The sidebar: friend requests, invitations and conversations.
 
 import { nameFilter } from "./name_filter.js";
-import { byRecency, isPrivate, keyOf, mentionCount } from "./summaries.js";
+import { byRecency, isPrivate, keyOf } from "./summaries.js";
 import {
   arrowKeys,
   button,
@@ -117,7 +117,7 @@ function conversationRow(chat, { conversation }) {
 
   /** @param {ConversationSummary} summary */
   function update(summary) {
-    const [{ pinned, muted, markedUnread, timestamp }, mentions] = [summary, mentionCount(summary)];
+    const { pinned, muted, markedUnread, timestamp, mentions } = summary;
     const isEncrypted = chat.keys.isEncrypted(summary);
     const [subject, typing, open] = [chat.subject(summary), chat.typingText(conversation), selected()];
     const unread = summary.unread + chat.applicants.of(conversation.room).length;

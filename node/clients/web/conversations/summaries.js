@@ -45,8 +45,5 @@ export function unlisted(conversation, fields) {
   return { key: "", conversation, ...counts, ...flags, ...fields };
 }
 
-/** An older server only counts the mentions among the newest messages. @param {ConversationSummary} summary */
-export const mentionCount = ({ unseenMentions = [], mentions }) => Math.max(unseenMentions.length, mentions);
-
 /** The order of the list. @type {(one: ConversationSummary, other: ConversationSummary) => number} */
 export const byRecency = (one, other) => +other.pinned - +one.pinned || other.timestamp - one.timestamp;

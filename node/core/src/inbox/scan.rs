@@ -119,7 +119,7 @@ impl Scan {
         self
     }
 
-    /// Also counts the unread messages that mention the viewer.
+    /// Also finds the unread messages that mention the viewer.
     #[must_use]
     pub fn with_mentions(mut self, is_mention: Mentions) -> Self {
         self.is_mention = is_mention;
@@ -336,13 +336,7 @@ impl Scan {
         self.unread.len() as u32
     }
 
-    /// Returns how many of the counted unread messages mention the viewer.
-    #[must_use]
-    pub fn mentions(&self) -> u32 {
-        self.unread_mentions().count() as u32
-    }
-
-    /// Returns each of the [`Self::mentions`].
+    /// Returns the mentions of the viewer in the counted unread messages.
     pub fn unread_mentions(&self) -> impl Iterator<Item = &Mention> {
         self.unread.values().flatten()
     }
@@ -434,7 +428,7 @@ mod tests {
             let scan = scan.in_room(quiet, &windows, hides_history);
             let mut scan = scan.with_mentions(|entry, _| entry.seq.0.is_multiple_of(3));
             prop_assert_eq!(run(&mut scan, &log, width), expected);
-            prop_assert_eq!((scan.mentions(), scan.is_hidden()), (mentions, is_hidden));
+            prop_assert_eq!((scan.unread_mentions().count() as u32, scan.is_hidden()), (mentions, is_hidden));
         }
     }
 

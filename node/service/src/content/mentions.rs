@@ -72,9 +72,9 @@ pub(crate) async fn drop_blocked(
     let senders = Vec::from_iter(senders);
     let blocked = databases.blocked_by(owner, &senders).await.unwrap_or_default();
     for details in page {
-        for mentions in [&mut details.unread_mentions, &mut details.unseen_mentions] {
-            mentions.retain(|mention| !blocked.contains(&mention.sender));
-        }
+        details
+            .unseen_mentions
+            .retain(|mention| !blocked.contains(&mention.sender));
     }
 }
 

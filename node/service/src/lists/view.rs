@@ -59,14 +59,13 @@ pub(super) fn conversation(
         return None;
     }
     let position = |mid: Mid| Some(mid.0.cast_signed()).filter(|mid| *mid > 0);
+    let unseen_mentions = unseen(&details.unseen_mentions);
     let common = TimConversation {
         timestamp: details.timestamp_ns,
         preview: details.preview.map(|preview| preview.content),
         unread: details.unread.cast_signed(),
-        mentions: i32::try_from(details.unread_mentions.len())
-            .ok()
-            .filter(|count| *count > 0),
-        unseen_mentions: unseen(&details.unseen_mentions),
+        mentions: unseen_mentions.as_ref().map(|unseen| unseen.len() as i32),
+        unseen_mentions,
         marked_unread: details.own.marked_unread.is_set.then_some(true),
         read_mid: position(details.own_read),
         cleared_mid: position(details.own.cleared.end()),

@@ -282,9 +282,8 @@ impl Model {
     pub(crate) fn unread(&self, user: User, chat: Chat) -> (usize, usize) {
         let since = self.read.get(&(user, chat)).max(self.joined.get(&(user, chat)));
         let is_unread = |message: &&Message| message.author != user && Some(&message.id) > since;
-        let unread = Vec::from_iter(self.history(user, chat).take_while(is_unread));
-        let mentions = unread.iter().filter(|message| self.is_mentioned(user, message));
-        (unread.len(), mentions.count())
+        let unread = self.history(user, chat).take_while(is_unread).count();
+        (unread, self.unseen_mentions(user, chat).len())
     }
 
     pub(crate) fn is_mentioned(&self, user: User, message: &Message) -> bool {

@@ -47,6 +47,8 @@ async fn mention_stays_unseen_behind_ten_thousand_messages() {
     let listed = async || {
         let page = call(&service, &bob, request(op::CONVERSATIONS, None, None)).await;
         let item = page.unwrap().conversations.unwrap().remove(0);
+        let count = item.unseen_mentions.as_ref().map(|unseen| unseen.len() as i32);
+        assert_eq!(item.mentions, count);
         let unseen = item.unseen_mentions.into_iter().flatten();
         (
             item.unread,

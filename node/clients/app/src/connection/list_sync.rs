@@ -252,11 +252,11 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
     let newest = conversation.preview.as_ref().and_then(|preview| preview.mid);
     if old.unsent_read_mid.is_some() && old.unsent_read_mid >= newest {
         conversation.unread = 0;
-        conversation.mentions = 0;
         conversation.read_mid = old.conversation.read_mid;
     }
     let unseen = &mut conversation.unseen_mentions;
     unseen.retain(|mention| Some(mention.read_mid) > old.unsent_read_mid);
+    conversation.mentions = unseen.len() as u32;
     conversation.is_marked_unread &= !old.removes_mark;
     state.edit(id)?.listed = Some(Listed {
         key: entry.key.clone(),

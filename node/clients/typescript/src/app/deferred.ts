@@ -77,11 +77,13 @@ export class Deferred {
     if (!listed || read?.record.rewindEpoch !== chat.rewindEpoch) return listed;
     if (read.listed !== listed) {
       const { mid, clearsMark } = read.record;
+      const unseenMentions = unseenAfter(listed.unseenMentions, mid);
       const marks = {
-        unseenMentions: unseenAfter(listed.unseenMentions, mid),
+        unseenMentions,
+        mentions: unseenMentions?.length ?? 0,
         ...(clearsMark && { markedUnread: undefined }),
       };
-      const counts = mid >= (listed.preview?.mid ?? 0) && { unread: 0, mentions: 0 };
+      const counts = mid >= (listed.preview?.mid ?? 0) && { unread: 0 };
       Object.assign(read, {
         listed,
         shown: { ...listed, ...counts, ...marks, readMid: Math.max(listed.readMid, mid) },

@@ -152,7 +152,7 @@ wire_struct! {
         optional 17 "mutedUntil" muted_until: i64,
         /// Set if the conversation is end-to-end encrypted.
         optional 18 "encrypted" encrypted: bool,
-        /// How many of the unread messages mention the caller. Absent if none does.
+        /// The number of the caller's unseen mentions, at most 100. Absent if there is none.
         optional 19 "mentions" mentions: i32,
         /// Set if only the room's founder and managers can send.
         optional 20 "announcement" announcement: bool,

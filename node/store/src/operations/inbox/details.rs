@@ -73,8 +73,6 @@ pub struct InboxDetails<P> {
     pub membership: Option<(Room, RoomMember)>,
     /// See [`Scan::unread`]. It is a lower bound if the scan reached its size limit.
     pub unread: u32,
-    /// See [`Scan::unread_mentions`].
-    pub unread_mentions: Vec<Mention>,
     /// The mentions that the read position does not cover, oldest first.
     pub unseen_mentions: Vec<Mention>,
     /// Whether the account has hidden the conversation, and nothing has put it back on the list.
@@ -264,7 +262,6 @@ async fn details_in<P: Send + Sync>(
             peer_read: member_state::read_position(transaction, key, peer, replica).await?,
             membership,
             unread: recent.scan.unread(),
-            unread_mentions: recent.scan.unread_mentions().cloned().collect(),
             unseen_mentions,
             is_hidden: recent.scan.is_hidden() && !is_back,
             preview: recent.preview,

@@ -24,7 +24,7 @@ pub(super) async fn unseen<P: Send + Sync>(
     let scan = &recent.scan;
     let inbox = &recent.target.query;
     let summary = &inbox.summary;
-    // The index lacks the messages that older versions have stored.
+    // The index lacks imported messages, and the old ones that its backfill has not reached.
     let mut unseen = Vec::from_iter(scan.unread_mentions().cloned());
     if newest.is_none_or(|seq| !summary.is_replicated && Mid::from(seq) <= scan.read_until()) {
         return Ok((unseen, 0));

@@ -78,7 +78,7 @@ impl Center {
         let sought = self.history().into_iter().find(|entry| scan.visit(entry));
         Item {
             unread: scan.unread(),
-            mentions: scan.mentions(),
+            mentions: scan.unread_mentions().count() as u32,
             may_have_late_message: scan.may_have_late_message(),
             is_hidden: scan.is_hidden(),
             preview: preview.max(sought.as_ref().map(Entry::mid)),
