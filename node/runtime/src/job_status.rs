@@ -31,6 +31,7 @@ pub enum Kind {
     AccountIndex,
     NameIndex,
     SegmentIndex,
+    MentionIndex,
     OnlineMigration,
     RowExpiry,
     RewindRepair,
@@ -49,7 +50,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::AccountDeletion,
         Self::Retention,
         Self::FileCollection,
@@ -59,6 +60,7 @@ impl Kind {
         Self::AccountIndex,
         Self::NameIndex,
         Self::SegmentIndex,
+        Self::MentionIndex,
         Self::OnlineMigration,
         Self::RowExpiry,
         Self::RewindRepair,
@@ -87,6 +89,7 @@ impl Kind {
             | Self::AccountIndex
             | Self::NameIndex
             | Self::SegmentIndex
+            | Self::MentionIndex
             | Self::Packing
             | Self::OnlineMigration => true,
             // These stop at the first error that shows an outage.
@@ -118,6 +121,7 @@ impl Kind {
             Self::AccountIndex => "account index",
             Self::NameIndex => "name index",
             Self::SegmentIndex => "segment index",
+            Self::MentionIndex => "mention index",
             Self::OnlineMigration => "online migration",
             Self::RowExpiry => "row expiry",
             Self::RewindRepair => "rewind repair",

@@ -29,6 +29,7 @@ pub mod limits;
 mod listing;
 pub mod lists;
 pub mod mailboxes;
+mod mention_index;
 pub mod messenger;
 mod mirror;
 pub mod names;

@@ -19,6 +19,9 @@ pub fn list() -> Vec<Task> {
         Task::job(Kind::SegmentIndex, "Records where each account's messages are")
             .after(may_change_data)
             .runs(|service| deletion::segments::run(Arc::clone(&service.runtime))),
+        Task::job(Kind::MentionIndex, "Indexes the mentions in old messages, once")
+            .after(may_change_data)
+            .runs(|service| crate::mention_index::run(Arc::clone(&service.runtime))),
         Task::job(Kind::AccountIndex, "Fills the index of accounts")
             .after(may_change_data)
             .runs(|service| Arc::clone(&service.account_index).run()),

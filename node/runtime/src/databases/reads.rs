@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::conversation::Entry;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq, Slot};
 use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::placement;
 use tim_core::session::{self, Event};
+use tim_store::job::KeyCursor;
 use tim_store::{
     Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, MentionPage, MentionQuery, PageShape,
     Position, PositionQuery, Priority, StoreError, annotation, backlog, history, load, mention,
@@ -129,6 +130,12 @@ forward! {
         => history::mentions, read(&conversation.0);
     pub fn have_mentions(conversations: &[ConversationId], account: &AccountId) -> Vec<bool>
         => mention::is_indexed, each(|conversation| &conversation.0[..]);
+    pub fn has_all_mentions() -> bool => mention::backfill::is_complete, read_slot(Slot(0));
+    pub fn record_all_mentions() -> () => mention::backfill::complete, write_slot(Slot(0));
+    pub fn conversations_in_range(from: Slot, after: Option<KeyCursor>) -> (Vec<KeyCursor>, Slot)
+        => mention::backfill::conversations, read_slot(from);
+    pub fn index_mentions(conversation: KeyCursor, behind: Seq) -> Option<Seq>
+        => mention::backfill::index, read_slot(conversation.slot());
 }
 
 impl Databases {

@@ -3,6 +3,8 @@
 //!
 //! A row is only a hint. Readers check its entry, so erasing that needs no change here.
 
+pub mod backfill;
+
 use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Mentioned;

@@ -71,7 +71,7 @@ pub(super) async fn call(
     service.extension(of, request, usize::MAX).await
 }
 
-async fn list(service: &Service, of: &Principal) -> Vec<TimConversation> {
+pub(super) async fn list(service: &Service, of: &Principal) -> Vec<TimConversation> {
     let page = call(service, of, request(op::CONVERSATIONS, None, None)).await;
     page.unwrap().conversations.unwrap()
 }

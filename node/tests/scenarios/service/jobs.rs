@@ -4,9 +4,12 @@ mod check;
 mod table;
 mod world;
 
+use super::inbox::{list, post, text};
+use super::mentions::mentioning;
 use super::{direct, launch, roster, send, start, start_with, user};
 use crate::support::database::{self, Server};
 use crate::support::{TestCluster, Wait, eventually, sqlite};
+use futures::future::join_all;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -17,6 +20,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Probe as _, Run, Stopped};
 use tim_node_service::Service;
 use tim_node_service::accounts::deletion;
+use tim_node_service::messenger::Chat;
 
 /// Has 30 items, of which each takes a second. It loses its duty after `budget` items.
 struct Counting {
@@ -134,6 +138,32 @@ async fn next_owner_inherits_the_position_the_age_and_the_skipped_items() {
     assert!(is_finished && (15..=25).contains(&visited[0]), "{visited:?}");
     assert_eq!(visited, Vec::from_iter((visited[0]..30).chain(0..30)));
     assert_eq!(sql(&service, "SELECT due_ms FROM tim_job"), None);
+}
+
+#[tim_macros::scenario]
+async fn mention_in_a_message_from_before_the_index_counts_after_the_backfill() {
+    let (service, _node) = start().await;
+    let alice = user(&service, "alice").await;
+    let bob = user(&service, "bob").await;
+    roster(&service, &alice, &bob, Operation::AddFriend).await;
+    roster(&service, &bob, &alice, Operation::AddFriend).await;
+    let chat = Chat::Peer(bob.account.clone());
+    // The second mention is in the second batch of the scan.
+    for _ in 0..2 {
+        post(&service, &alice, mentioning(&chat, "*")).await.unwrap();
+        join_all((0..300).map(|_| post(&service, &alice, text(&chat, "-")))).await;
+    }
+    sql(&service, "DELETE FROM tim_segment_account");
+    assert_eq!(list(&service, &bob).await[0].mentions, None);
+
+    let probe = Arc::new(check::Handover::never(Kind::MentionIndex));
+    service.runtime.jobs.attach(probe as _);
+    let databases = &service.runtime.databases;
+    eventually("the backfill", async || {
+        databases.has_all_mentions().await.unwrap()
+    })
+    .await;
+    assert_eq!(list(&service, &bob).await[0].mentions, Some(2));
 }
 
 #[tim_macros::scenario]

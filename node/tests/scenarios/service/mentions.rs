@@ -11,7 +11,7 @@ use tim_wire::TimMessage;
 use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::message::{ADDED_MENTIONS, EDIT, MENTIONS};
 
-fn mentioning(chat: &Chat, list: &str) -> TimMessage {
+pub(super) fn mentioning(chat: &Chat, list: &str) -> TimMessage {
     TimMessage {
         extend: Some([(MENTIONS.to_owned(), list.to_owned())].into()),
         ..text(chat, list)

@@ -3,7 +3,9 @@
 
 use super::check::{Case, Fault, Handover, Items, Resumes};
 use super::world::{ITEMS, PADDING, World};
-use crate::service::user;
+use crate::service::inbox::post;
+use crate::service::mentions::mentioning;
+use crate::service::{roster, user};
 use crate::support::authority::base64_key;
 use crate::support::datacenters::WEST;
 use crate::support::messenger::with_peer;
@@ -14,12 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::storage::DISK_FULL;
 use tim_core::account_keys::KeysUpdate;
-use tim_core::conversation::SentMessages;
+use tim_core::conversation::{Operation, SentMessages};
 use tim_core::device::{Constraints, DeviceList, Identity};
 use tim_core::id::{AccountId, DeviceClass, MessageKey, Seq};
 use tim_core::placement;
 use tim_node_runtime::jobs::Kind;
 use tim_node_service::accounts::deletion;
+use tim_node_service::messenger::Chat;
 use tim_store::attachment::{Attachment, AttachmentState, Quota, Replication};
 use tim_wire::TimMessage;
 use tim_wire::complete::{TimRequest, op};
@@ -54,6 +57,7 @@ table! {
     AccountDeletion => account_deletion,
     #[ignore = "slow"] Packing => packing,
     #[ignore = "slow"] SegmentIndex => segment_index,
+    #[ignore = "slow"] MentionIndex => mention_index,
     #[ignore = "slow"] FileCollection => file_collection,
     #[ignore = "slow"] MailboxExpiry => mailbox_expiry,
     #[ignore = "slow"] KeyRotation => key_rotation,
@@ -151,6 +155,30 @@ async fn segment_index(kind: Kind) -> Case {
             "tim_conversation WHERE slot NOT IN (SELECT slot FROM tim_segment_progress)",
         ),
         fault: Fault::Refused("INSERT ON tim_segment_progress"),
+    }
+}
+
+async fn mention_index(kind: Kind) -> Case {
+    let world = World::alone(kind, "").await;
+    let alice = user(&world.service, "alice").await;
+    for friend in &world.users().await {
+        roster(&world.service, &alice, friend, Operation::AddFriend).await;
+        roster(&world.service, friend, &alice, Operation::AddFriend).await;
+        let chat = Chat::Peer(friend.account.clone());
+        post(&world.service, &alice, mentioning(&chat, "*"))
+            .await
+            .unwrap();
+    }
+    world.execute("DELETE FROM tim_segment_account").await;
+    world.pad("tim_conversation", 400, &["head"]).await;
+    Case {
+        world,
+        rows_max: 256,
+        resumes: Resumes::AtPosition,
+        items: Items::Unfinished(
+            "tim_message WHERE kind = 1 AND slot NOT IN (SELECT slot FROM tim_segment_account)",
+        ),
+        fault: Fault::Refused("INSERT ON tim_segment_account"),
     }
 }
 
