@@ -14,7 +14,6 @@ mod links;
 mod manifests;
 mod monitoring;
 mod release;
-mod released_paths;
 mod selectors;
 mod tasks;
 mod workflows;
