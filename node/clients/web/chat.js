@@ -52,7 +52,7 @@ export class Chat {
   hidden;
   /** Undefined until the user has a private contact or starts to add one. @type {PrivateChats | undefined} */
   private;
-  /** Undefined until it is loaded, and on an older server. @type {DirectorySettings | undefined} */
+  /** Undefined until it is loaded. @type {DirectorySettings | undefined} */
   directory;
   /** An address's writes that have not reached its other host for a while. @type {Events["waiting"]} */
   waiting = [];

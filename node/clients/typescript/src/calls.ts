@@ -8,7 +8,7 @@ import { CallRecovery, type CallStore } from "./call_recovery.ts";
 import { MEDIA_SIGNALS_MAX, type Signal, toContent, toSignal } from "./call_signals.ts";
 import { type CallData, CallState, type EndReason, type Input, type Phase, RING_MS } from "./call_state.ts";
 import type { Client } from "./client.ts";
-import { Code, TimError } from "./errors.ts";
+import { TimError } from "./errors.ts";
 import { type Edit, type Message, newMessageId } from "./model.ts";
 import { clock } from "./platform.ts";
 
@@ -321,11 +321,7 @@ export class Calls {
   }
 
   async #servers(): ReturnType<MediaHost["servers"]> {
-    const servers = await this.#client.iceServers().catch((error) => {
-      // An older server has neither the operation nor a TURN server.
-      if (error?.code !== Code.Invalid) throw error;
-      return { iceServers: [], iceTransportPolicy: "all" as const };
-    });
+    const servers = await this.#client.iceServers();
     return this.#options.relayOnly ? { ...servers, iceTransportPolicy: "relay" } : servers;
   }
 

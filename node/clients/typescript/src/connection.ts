@@ -273,7 +273,7 @@ export class Connection {
     // A login token, unlike a JWT, is valid in one data centre only.
     const token = "token" in credentials && credentials.password === undefined ? credentials.token : undefined;
     if (typeof token === "string" && !token.includes(".")) return;
-    // Older servers lack the route. The known URLs then remain.
+    // If the request fails, the known URLs remain.
     route(this.#failover.url, this.account, this.#options).then(
       (urls) => this.#failover.learn(urls),
       () => {},

@@ -117,7 +117,7 @@ export class Courier {
       for (let failures = 0; ; failures++) {
         const error = await this.#exchange(place, subject).catch((cause: TimError) => cause);
         if (!isAt(place, this.#place())) return false;
-        // A final error means that the host is older than the outbox.
+        // The write is stored, so a refusal to return its events must not fail it.
         if (!error || isFinal(error)) break;
         if (error.kind === "closed" || clock() > deadline) throw unconfirmed(error);
         await new Promise((resolve) => setTimeout(resolve, backoffMs(RETRY_BACKOFF_MS, failures)));

@@ -35,7 +35,7 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
     yield* messageRecords(client, conversation);
   }
   const listed = new Set(summaries.map(({ conversation }) => conversationId(conversation)));
-  // An older server's list lacks hidden conversations.
+  // Add the contacts and rooms that have no entry in the list.
   for (const [relation, accounts] of [
     ["blocked", await client.blocked()],
     ["friend", await client.friends()],

@@ -1,7 +1,6 @@
 // The structs of command 98, and their conversion to the types that applications see. Times become Unix milliseconds.
 
 import { toAccount } from "./address.ts";
-import { markersOf, rewindEpochOf } from "./compat.ts";
 import { TimError } from "./errors.ts";
 import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
 import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
@@ -61,7 +60,7 @@ export interface ConversationSummary {
   clearedMid: number;
   /** With `localStore`: the newest message that has expired. Delete local copies up to it. */
   expiredMid?: number;
-  /** With `localStore`: delete all local copies when it changes. Older servers have none. */
+  /** With `localStore`: delete all local copies when it changes. */
   revision?: string;
   /** The newest message that this account has read, or 0. */
   readMid: number;
@@ -268,6 +267,16 @@ export const toTarget = ({ account, room }: Conversation): Target =>
 export const fromTarget = ({ peer = "", room }: Target): Conversation =>
   room === undefined ? { account: peer } : { room };
 
+/** Returns the markers, and the preview without them. A saved list can have them in the preview's `extend`. */
+function markersOf(wire: WireConversation) {
+  const { "tim.revision": revision, "tim.expired_mid": expired, ...extend } = wire.preview?.extend ?? {};
+  return {
+    revision: wire.revision ?? revision,
+    expiredMid: Number(wire.expiredMid ?? expired) || 0,
+    preview: wire.preview && { ...wire.preview, extend },
+  };
+}
+
 export function toSummary(wire: WireConversation, me: string): ConversationSummary {
   const { revision, expiredMid, preview } = markersOf(wire);
   return {
@@ -342,7 +351,7 @@ export function toNotification({ event }: Response): Event | undefined {
     case "profile":
       return ["profile", { account }];
     case "rewind":
-      return ["rewind", { epoch: rewindEpochOf(event) }];
+      return ["rewind", { epoch: event.rewindEpoch ?? 0 }];
     default:
       return undefined;
   }

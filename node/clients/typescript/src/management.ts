@@ -1,7 +1,6 @@
 // The messenger extension's requests about rooms, devices and the account.
 
 import { truncate } from "./attachments.ts";
-import { iceOf, invitationsOf, linkPreviewOf, mentionFields } from "./compat.ts";
 import { Code, TimError } from "./errors.ts";
 import {
   type Device,
@@ -77,8 +76,7 @@ export class Management extends Messaging {
     settings: { closed?: boolean; historyHidden?: boolean; announcement?: boolean } & Pick<Room, "mentionEveryone">,
   ): Promise<void> {
     const { closed, historyHidden, announcement, mentionEveryone } = settings;
-    const mentions = mentionFields(mentionEveryone);
-    await this.request("configureRoom", { room, closed, historyHidden, announcement, ...mentions });
+    await this.request("configureRoom", { room, closed, historyHidden, announcement, mentionEveryone });
   }
 
   /** Removes the reaction of a member of lower rank, in a room that this account leads. */
@@ -101,7 +99,7 @@ export class Management extends Messaging {
     let token: string | undefined;
     do {
       const page = await this.request("invitations", { room, token, limit: Math.min(limit - all.length, 1000) });
-      const invitations = invitationsOf(page);
+      const invitations = page.invitations ?? [];
       for (const { account, invitedBy, timestamp } of invitations) {
         all.push({ account, invitedBy, timestamp: toMillis(timestamp) });
       }
@@ -122,8 +120,8 @@ export class Management extends Messaging {
 
   /** Describes the room of a link without joining it. `inviter` is the ID of the account that has created the link. */
   async previewLink(token: string): Promise<{ room: string; name: string; members: number; inviter: string }> {
-    const preview = linkPreviewOf(await this.request("previewLink", { token }));
-    const { room, topic = "", members = 0, invitedBy = "" } = required(preview, "room");
+    const { linkPreview } = await this.request("previewLink", { token });
+    const { room, topic = "", members = 0, invitedBy = "" } = required(linkPreview, "linkPreview");
     return { room: required(room, "room"), name: topic, members, inviter: invitedBy };
   }
 
@@ -132,7 +130,7 @@ export class Management extends Messaging {
     return required((await this.request("joinByLink", { token })).room, "room");
   }
 
-  /** Also works where the people directory is off. A server before 0.6.0 rejects it. */
+  /** Also works where the people directory is off. */
   async directory(): Promise<DirectorySettings> {
     return required((await this.request("directory")).directory, "directory");
   }
@@ -220,7 +218,7 @@ export class Management extends Messaging {
 
   /** Returns the STUN and TURN servers for a call, with a short-lived credential. `serverTime` is in Unix milliseconds. */
   async iceServers(): Promise<IceServers> {
-    return required(iceOf(await this.request("iceServers")), "ice");
+    return required((await this.request("iceServers")).ice, "ice");
   }
 
   /** Like `send` with `odType` 31: stored, encrypted and delivered, but absent from history, unread counts and push. */

@@ -169,7 +169,7 @@ export interface Profile {
   readonly handle?: string;
   /** Set if a sign-on provider has refused the person, such as one who has left the company. */
   readonly deactivated?: boolean;
-  /** Since 0.7.0, only the server sets `tim.handle`, `tim.nameLocked` and `tim.deactivated`. */
+  /** Only the server sets `tim.handle`, `tim.nameLocked` and `tim.deactivated`. */
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
   readonly createtime?: Int64;
@@ -378,7 +378,7 @@ function fromWireExtend(keys: Record<string, string> = {}): Partial<Message> {
 }
 
 /** The key of a room's `extend` that holds `mentionEveryone`. */
-export const MENTION_EVERYONE = "tim.mention_everyone";
+const MENTION_EVERYONE = "tim.mention_everyone";
 
 export function toRoom(wire: Room): Room {
   const { [MENTION_EVERYONE]: rule, ...extend } = wire.extend ?? {};

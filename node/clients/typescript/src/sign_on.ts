@@ -32,7 +32,7 @@ export interface SignOnRequest {
 export interface SignedOn {
   account: string;
   provider: string;
-  /** The option of a client with the same `device.id`. A cluster below feature level 5 returns a token. */
+  /** The option of a client with the same `device.id`. Only a saved sign-on can have a token. */
   credentials: { credential: string } | { token: string };
   expiresAt: number;
   logoutHint?: string;
@@ -75,7 +75,7 @@ async function call(url: string, step: string, fields: object | undefined, optio
       const response = await fetch(target, { ...request, signal, redirect: "error" });
       const { status } = response;
       if (status === 404) {
-        throw new TimError("unsupported", `${target} is missing; it needs version 0.6.0, and a proxy must pass it`);
+        throw new TimError("unsupported", `${target} is missing; a proxy must pass this path`);
       }
       const body = JSON.parse(fromUtf8(new Uint8Array(await response.arrayBuffer())));
       if (status === 200) return body;
@@ -106,8 +106,8 @@ export async function finishSignOn(
   request: { flow: string; response: string; device: string },
   options: HttpOptions = {},
 ): Promise<SignedOn> {
-  const { credential, token, ...details } = await call(url, "finish", request, options);
-  return { ...details, credentials: credential ? { credential } : { token } };
+  const { credential, ...details } = await call(url, "finish", request, options);
+  return { ...details, credentials: { credential } };
 }
 
 /** Removes the credential's device, and returns the provider's logout page if it has one. */

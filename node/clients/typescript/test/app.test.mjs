@@ -172,19 +172,19 @@ test("a conversation keeps its newest messages, and fetches older ones on reques
 });
 
 test("the list's markers delete erased, expired and cleared messages from the storage", async (context) => {
-  const entry = (extend, fields) => ({
-    conversations: [{ key: "k", peer: "bob", timestamp: 1, preview: { ...wire(3), extend }, ...fields }],
+  const entry = (fields) => ({
+    conversations: [{ key: "k", peer: "bob", timestamp: 1, preview: wire(3), ...fields }],
   });
-  const REVISION = { "tim.revision": "a" };
+  const REVISION = { revision: "a" };
   const FAILURE = { error: { code: 5103 } };
   for (const [response, expected, history] of [
     [entry(REVISION), "123"],
-    [entry(undefined), "123"],
-    [entry({ ...REVISION, "tim.expired_mid": "2" }), "3"],
-    [entry(REVISION, { clearedMid: 1 }), "23"],
-    [entry({ "tim.revision": "b" }), "2", { messages: [{ message: wire(2) }], more: true }],
-    [entry({ "tim.revision": "b" }), "", FAILURE],
-    [entry(undefined, { preview: undefined }), "", {}],
+    [entry({}), "123"],
+    [entry({ ...REVISION, expiredMid: 2 }), "3"],
+    [entry({ ...REVISION, clearedMid: 1 }), "23"],
+    [entry({ revision: "b" }), "2", { messages: [{ message: wire(2) }], more: true }],
+    [entry({ revision: "b" }), "", FAILURE],
+    [entry({ preview: undefined }), "", {}],
     [{ removed: ["k"] }, ""],
   ]) {
     const storage = await used(context);
@@ -258,7 +258,7 @@ test("timelines are verified again 10 s after a rewind", async (context) => {
   context.mock.timers.enable({ apis: ["setTimeout"] });
   const { socket, timeline, deliver, respond } = await open(context, memoryStorage());
   socket.answer();
-  socket.push([98], { event: { kind: "rewind", mid: 7 } });
+  socket.push([98], { event: { kind: "rewind", rewindEpoch: 7 } });
   await tick();
   timeline.subscribe(() => {});
   await respond("history", { messages: [{ message: wire(1) }] });

@@ -62,8 +62,8 @@ export async function used(context) {
   const storage = gatedStorage();
   const { messenger, socket, timeline, deliver, respond } = await open(context, storage);
   socket.answer();
-  const preview = { ...wire(1), extend: { "tim.revision": "a" } };
-  await respond("conversations", { token: "t", conversations: [{ key: "k", peer: "bob", timestamp: 1, preview }] });
+  const item = { key: "k", peer: "bob", timestamp: 1, preview: wire(1), revision: "a" };
+  await respond("conversations", { token: "t", conversations: [item] });
   await until(messenger.conversations, ({ length }) => length === 1);
   for (const mid of [1, 2, 3]) deliver(wire(mid));
   await until(timeline, ({ items }) => items.length === 3);

@@ -8,7 +8,7 @@ import { setUp } from "./fake_server.mjs";
 const A = { account: "a" };
 const OUTDATED = { kind: "rejected", reason: "rewind", temporary: false };
 const settled = () => new Promise(setImmediate);
-const rewind = (socket, mid = 7) => socket.push([98], { event: { kind: "rewind", mid } });
+const rewind = (socket, rewindEpoch = 7) => socket.push([98], { event: { kind: "rewind", rewindEpoch } });
 const deliver = (socket, fields) => socket.push([218, 0, 0, 0, 1], { msType: 2, odType: 1, fromTid: { node: "a" }, ...fields });
 const payloads = ({ sent }) => sent.slice(1).flatMap((frame) => (frame[1] === 0x7b ? JSON.parse(frame.subarray(1)) : []));
 const requests = (socket, op) => payloads(socket).filter((payload) => payload.op === op);

@@ -156,8 +156,7 @@ export class DetailsView {
       this.#chat.changed();
       const { founder, managers = [] } = this.#room;
       const mayList = !this.#chat.isAddress && [founder, ...managers].includes(this.#chat.me);
-      // Older servers lack the request.
-      const invitations = mayList ? await client.invitations(room, MEMBERS_SHOWN_MAX).catch(() => []) : [];
+      const invitations = mayList ? await client.invitations(room, MEMBERS_SHOWN_MAX) : [];
       if (request === this.#requests) this.#invitations = invitations;
       this.#chat.changed();
       if (!this.#chat.summary({ room }).encrypted || (await this.#chat.keys.refresh()) !== "ready") return;

@@ -4,7 +4,7 @@ import { button, byId } from "./dom.js";
 import { t } from "./i18n.js";
 import { currentLogin, dropProviderTokens, pendingSignOn, savedAbout } from "./storage.js";
 
-/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, eraseOthersMessages?: boolean, selfDeletion?: boolean, privateContacts?: boolean, assignedReach?: boolean, virtualRooms?: boolean, nodes: {name: string, mark: number}[], page?: string, providers?: import("@timcluster/client").SignOnProvider[]}} About */
+/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, eraseOthersMessages: boolean, selfDeletion?: boolean, privateContacts?: boolean, assignedReach?: boolean, virtualRooms?: boolean, nodes: {name: string, mark: number}[], page?: string, providers?: import("@timcluster/client").SignOnProvider[]}} About */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");
@@ -54,8 +54,8 @@ async function firstAbout() {
 
 export const about = await firstAbout();
 
-/** Whether users may burn, revoke as a room's leader, and dissolve a room. An older server always allows it. */
-export const mayEraseOthers = about.eraseOthersMessages ?? true;
+/** Whether users may burn, revoke as a room's leader, and dissolve a room. */
+export const mayEraseOthers = about.eraseOthersMessages;
 
 /** The others are for apps only. */
 export const providers = (about.providers ?? []).filter(({ redirectUrl }) => redirectUrl);

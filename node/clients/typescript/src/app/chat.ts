@@ -131,7 +131,7 @@ export class Chat {
 
   /** Takes its entry in the list, and deletes the messages that the entry or a rewind invalidates. */
   async follow(summary: ConversationSummary | undefined, rewindEpoch: number): Promise<void> {
-    // A predicted preview has no revision, and neither has one from an older node.
+    // A predicted preview has no revision.
     const revision = summary?.preview && (summary.revision ?? this.#wanted.revision);
     const next = {
       conversation: this.conversation,

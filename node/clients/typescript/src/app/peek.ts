@@ -89,7 +89,7 @@ async function fetcher(options: PeekOptions, deviceId: string, signal?: AbortSig
     } catch (cause) {
       throw new TimError("disconnected", `no valid response from ${url}: ${cause}`, { cause });
     }
-    if (!payload) throw new TimError("unsupported", "the server cannot fetch without a session; upgrade it");
+    if (!payload) throw new TimError("unsupported", "the server cannot fetch without a session; use a TimCluster node");
     if (payload.error) throw rejection(payload);
     return payload as Response;
   };
