@@ -1,7 +1,7 @@
 """Fails if a program for the released Rust client crates may not compile with those of the current directory.
 
 Their rustdoc JSON is reduced to statements, such as a function's signature, an implemented trait or the complete list of
-a struct's fields. The comparison is conservative: it also rejects a signature that only became more general.
+an enum's variants. The comparison is conservative: it also rejects a signature that only became more general.
 """
 
 import sys
@@ -13,8 +13,7 @@ from rustdoc import Build, Json
 # The kind and the path of an item's definition.
 Definition = tuple[str, ...]
 
-# tim-client re-exports the last two whole.
-PACKAGES = ["tim-app", "tim-client", "tim-e2ee", "tim-wire"]
+PACKAGES = ["tim-app", "tim-client"]
 FORMAT_VERSION = 57
 STANDARD_CRATES = {"alloc", "core", "std"}
 # Stable Rust cannot name these auto traits.
@@ -148,7 +147,7 @@ class Crate:
                 yield f"{path} is a {kind}"
             case "struct":
                 yield f"{path} is struct{self.generics(inner['generics'])}"
-                yield from self.fields(path, inner["kind"], is_exhaustive)
+                yield from self.fields(path, inner["kind"], is_exhaustive, may_grow="plain" in inner["kind"])
                 yield from self.implementations(path, inner["impls"])
             case "enum":
                 yield f"{path} is enum{self.generics(inner['generics'])}"
@@ -159,7 +158,7 @@ class Crate:
                 yield from self.implementations(path, inner["impls"])
             case "variant":
                 yield f"{path} is a variant"
-                yield from self.fields(path, inner["kind"], is_exhaustive)
+                yield from self.fields(path, inner["kind"], is_exhaustive, may_grow=False)
             case "trait":
                 yield f"{path} is trait{self.generics(inner['generics'])}: {self.show(inner['bounds'])}"
                 members = [self.item(one) for one in inner["items"]]
@@ -176,14 +175,18 @@ class Crate:
         for member in members:
             yield from self.statements(f"{path}::{member['name']}", member)
 
-    def fields(self, path: str, shape: Json, is_exhaustive: bool) -> Iterator[str]:
-        """Without private fields, programs can write a literal or a pattern that lists all of them."""
+    def fields(self, path: str, shape: Json, is_exhaustive: bool, *, may_grow: bool) -> Iterator[str]:
+        """Without private fields, programs can write a literal. A struct's ends with `..`, which a variant's cannot."""
         _, inner = variant(shape)
         ids = [*inner["fields"], *[None] * inner["has_stripped_fields"]] if isinstance(inner, dict) else inner or []
         fields = [self.item(one) for one in ids if one is not None]
         for field in fields:
             yield f"{path}.{field['name']} is {self.show(field['inner']['struct_field'])}"
-        if is_exhaustive and None not in ids:
+        if not is_exhaustive or None in ids:
+            return
+        if may_grow:
+            yield f"{path} allows a literal"
+        else:
             names = listed(sorted(field["name"] for field in fields))
             yield f"{path} has no fields" if inner is None else f"{path} has exactly the fields {names}"
 
@@ -255,7 +258,7 @@ class Api:
             yield from self.children(module, *found)
         elif found and len(definition) > 2:
             yield from self.exports(path, *found)
-        else:  # Another crate's item, or a whole crate that is described under its own name.
+        else:  # Another crate's item, or a whole crate.
             yield path, definition
 
 

@@ -51,4 +51,4 @@ def check(file: Path, current: set[str]) -> None:
             print(f"   now: {path} {SEPARATOR.join(added[path])}")
     print(f"{len(released & current)} of the {len(released)} statements in {file} hold")
     if not released <= current:
-        sys.exit("released programs may break: keep the released item, and add the new one beside it")
+        sys.exit("released programs may break: undo the change, or list it in the changelog with its upgrade step and use --write")

@@ -137,7 +137,7 @@ export interface Context {
 }
 }
 declare module "released/dist/app/deferred" {
-import type { ConversationSummary, PushInfo } from "released/dist/extension";
+import { type ConversationSummary, type PushInfo } from "released/dist/extension";
 import type { Conversation } from "released/dist/model";
 import type { Chat } from "released/dist/app/chat";
 import type { Context } from "released/dist/app/context";
@@ -145,6 +145,7 @@ export interface ReadRecord {
     conversation: Conversation;
     mid: number;
     rewindEpoch: number;
+    clearsMark?: boolean;
 }
 export interface PushRecord {
     provider: PushInfo["providers"][number];
@@ -159,6 +160,7 @@ export class Deferred {
     get hasPush(): boolean;
     restore(chat: Chat, record: ReadRecord): void;
     markRead(chat: Chat, mid: number): Promise<void>;
+    readSent(chat: Chat): Promise<void>;
     summaryOf(chat: Chat): ConversationSummary | undefined;
     registerPush(record: PushRecord): Promise<void>;
     unregisterPush(): Promise<void>;
@@ -376,7 +378,7 @@ export class MediaCache {
 declare module "released/dist/app/messenger" {
 import type { Client } from "released/dist/client";
 import type { State } from "released/dist/connection";
-import type { HistoryMessage } from "released/dist/extension";
+import type { HistoryMessage, MentionOptions, MentionPage } from "released/dist/extension";
 import type { Conversation, Profile, Room } from "released/dist/model";
 import { type SignOnLogout } from "released/dist/sign_on";
 import { type UnsentMessage } from "released/dist/app/chats";
@@ -429,6 +431,7 @@ export class Messenger {
     room(room: string): StoredValue<Room>;
     members(room: string): StoredValue<readonly string[]>;
     search(text: string, options?: LocalSearchOptions): Promise<HistoryMessage[]>;
+    mentions(options?: MentionOptions): Promise<MentionPage>;
     report(...parameters: Parameters<Client["report"]>): Promise<void>;
     setPresence(status: string): void;
     nextEvent(): Promise<AppEvent>;
@@ -462,6 +465,7 @@ export class Computed<Snapshot extends object> implements Observable<Snapshot> {
     readonly getSnapshot: () => Snapshot;
     readonly subscribe: (listener: () => void) => (() => void);
     changed(): void;
+    notify(): void;
 }
 export function until({ subscribe }: Observable<unknown>, holds: () => boolean): Promise<void>;
 }
@@ -709,9 +713,10 @@ export function tabTurn(name: string, signal?: AbortSignal, { now }?: {
 }
 declare module "released/dist/app/timeline" {
 import type { DownloadOptions } from "released/dist/attachments";
+import type { Preferences } from "released/dist/extension";
 import type { ForwardOptions } from "released/dist/forward";
 import type { StreamOptions } from "released/dist/message_writer";
-import type { Content, Conversation, Message } from "released/dist/model";
+import type { Conversation, EditedContent, Message } from "released/dist/model";
 import type { DraftTargets } from "released/dist/app/drafts";
 import type { TimelineItem } from "released/dist/app/items";
 import type { Observable } from "released/dist/app/observable";
@@ -735,7 +740,7 @@ export interface TimelineSnapshot {
 export interface Timeline extends Observable<TimelineSnapshot> {
     readonly conversation: Conversation;
     send(content: string | OutgoingContent, options?: SendOptions): Promise<string>;
-    edit(mid: number, content: string | Pick<Content, "text" | "data" | "extend">): Promise<string>;
+    edit(mid: number, content: string | EditedContent): Promise<string>;
     react(mid: number, text: string): Promise<string>;
     revoke(mid: number): Promise<string>;
     retry(id: string): Promise<void>;
@@ -756,10 +761,8 @@ export interface Timeline extends Observable<TimelineSnapshot> {
     burn(mid: number): Promise<void>;
     hide(): Promise<void>;
     clearHistory(): Promise<void>;
-    setPreferences(preferences: {
-        pinned?: boolean;
-        muted?: boolean;
-    }): Promise<void>;
+    setPreferences(preferences: Preferences): Promise<void>;
+    markUnread(): Promise<void>;
     streamMessage(pieces: AsyncIterable<string> | Iterable<string>, options?: StreamOptions): Promise<{
         id: string;
         mid: number;
@@ -769,6 +772,7 @@ export interface Timeline extends Observable<TimelineSnapshot> {
 }
 declare module "released/dist/app/timeline_view" {
 import type { DownloadOptions } from "released/dist/attachments";
+import type { Preferences } from "released/dist/extension";
 import type { ForwardOptions } from "released/dist/forward";
 import type { StreamOptions } from "released/dist/message_writer";
 import type { Content, Conversation, Message } from "released/dist/model";
@@ -814,10 +818,8 @@ export class TimelineView implements Timeline {
     burn(mid: number): Promise<void>;
     hide(): Promise<void>;
     clearHistory(): Promise<void>;
-    setPreferences(preferences: {
-        pinned?: boolean;
-        muted?: boolean;
-    }): Promise<void>;
+    setPreferences(preferences: Preferences): Promise<void>;
+    markUnread(): Promise<void>;
     streamMessage(pieces: AsyncIterable<string> | Iterable<string>, options?: StreamOptions): Promise<{
         id: string;
         mid: number;
@@ -856,8 +858,6 @@ export function upload({ client, store }: Context, { conversation, id, held }: {
 }, options: UploadOptions & Required<Pick<Resumption, "isWanted">>): Promise<Attachment>;
 }
 declare module "released/dist/attachments" {
-import type { HttpOptions } from "released/dist/http";
-import { type Bytes } from "released/dist/platform";
 export interface UploadOptions {
     name?: string;
     mediaType?: string;
@@ -876,10 +876,8 @@ export interface DownloadOptions {
 export function shortenName(name: string): string;
 export function truncate(text: string, bytesMax: number): string;
 export const sizeOf: (file: Blob | Uint8Array) => number;
-export function put(url: string, file: Blob | Bytes, options: UploadOptions & HttpOptions & Resumption, stallMs: number, currentUrl?: () => string): Promise<void>;
 export function mayResume(error: unknown): boolean;
 export function rangeOf({ start, end }: DownloadOptions, size: number): [start: number, end: number];
-export function get(url: string, size: number, options: DownloadOptions & HttpOptions, stallMs: number): Promise<Uint8Array<ArrayBuffer>>;
 }
 declare module "released/dist/call_capture" {
 import type { Sending } from "released/dist/call_media";
@@ -1277,7 +1275,7 @@ export class Connection {
 export {};
 }
 declare module "released/dist/conversation_list" {
-import { type ConversationSummary, type Response, type WireConversation } from "released/dist/extension";
+import { type ConversationSummary, type Preferences, type Response, type WireConversation } from "released/dist/extension";
 import { type Conversation, type Message } from "released/dist/model";
 export const Accuracy: {
     readonly Exact: 0;
@@ -1299,13 +1297,11 @@ interface Received {
 export interface Changes {
     preview?: Message;
     received?: Received[];
+    mentioned?: number[];
     sentMid?: number;
     readMid?: number;
     peerReadMid?: number;
-    preferences?: {
-        pinned?: boolean;
-        muted?: boolean;
-    };
+    preferences?: Preferences;
     isStale?: boolean;
 }
 export class ConversationList {
@@ -1454,12 +1450,30 @@ export class TimError extends Error {
 export const isOutage: ({ temporary, kind }: TimError) => boolean;
 export function outdatedMid(): TimError;
 export const streamStopped: (account: string) => TimError;
-export const rejection: ({ error }: Payload) => TimError;
+export function rejection({ error, timType }: Payload): TimError;
 }
 declare module "released/dist/extension" {
 import { type Attachment, type Conversation, type Event, type Message, type Reaction } from "released/dist/model";
 import { type Int64, type Payload } from "released/dist/wire";
 export type Contact = "friend" | "incoming" | "outgoing" | "blocked" | "self" | "none";
+export interface UnseenMention {
+    mid: number;
+    readMid: number;
+}
+export interface Preferences {
+    pinned?: boolean;
+    muted?: boolean;
+    markedUnread?: boolean;
+}
+export interface MentionOptions {
+    conversation?: Conversation;
+    token?: string;
+    limit?: number;
+}
+export interface MentionPage {
+    messages: HistoryMessage[];
+    next?: string;
+}
 export interface ConversationSummary {
     key: string;
     conversation: Conversation;
@@ -1467,6 +1481,8 @@ export interface ConversationSummary {
     preview?: Message;
     unread: number;
     mentions: number;
+    unseenMentions?: readonly UnseenMention[];
+    markedUnread?: boolean;
     clearedMid: number;
     expiredMid?: number;
     revision?: string;
@@ -1646,10 +1662,15 @@ export interface Response {
 export const toTarget: ({ account, room }: Conversation) => Target;
 export const fromTarget: ({ peer, room }: Target) => Conversation;
 export function toSummary(wire: WireConversation, me: string): ConversationSummary;
+export function unseenAfter(mentions: readonly UnseenMention[] | undefined, position: number): readonly UnseenMention[] | undefined;
 export function toHistoryMessage({ message, editedAt, reactions }: WireHistoryItem, me: string): HistoryMessage;
 export function toNotification({ event }: Response): Event | undefined;
 export function required<Value>(value: Value | undefined, name: string): Value;
 export {};
+}
+declare module "released/dist/find_room" {
+import type { Client } from "released/dist/client";
+export function findRoom(client: Pick<Client, "roomDetails">, name: string): Promise<string | undefined>;
 }
 declare module "released/dist/forward" {
 import type { Messaging } from "released/dist/messaging";
@@ -1664,7 +1685,7 @@ export function forwardedContent(client: Messaging, { from, mid, to, allowPlaint
 }, copy: () => Promise<string>): Promise<Content>;
 }
 declare module "released/dist/http" {
-import { type Fetch } from "released/dist/platform";
+import { type Bytes, type Fetch } from "released/dist/platform";
 export interface Account {
     name: string;
     password: string;
@@ -1674,6 +1695,7 @@ export interface HttpOptions {
     fetch?: Fetch;
 }
 export const httpUrl: (url: string, path: string) => string;
+export function post(url: string, frame: Bytes, options: HttpOptions): Promise<string>;
 export function register(url: string, account: Account, invitationCode?: string, options?: HttpOptions): Promise<string>;
 export function requestToken(url: string, account: Account, options?: HttpOptions): Promise<string>;
 export function route(url: string, account: string, options?: HttpOptions): Promise<unknown[]>;
@@ -1688,18 +1710,20 @@ export type { SavedList } from "released/dist/conversation_list";
 export { type DeviceStore, indexedDbStore } from "released/dist/device_store";
 export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "released/dist/encryption";
 export { Code, type ErrorKind, TimError } from "released/dist/errors";
-export type { Contact, ConversationPage, ConversationSummary, Device, DirectoryOptions, DirectorySettings, HistoryMessage, HistoryPage, IceServers, Limits, OpenRoom, OpenRoomPage, PeoplePage, Person, PushInfo, RoomInvitation, } from "released/dist/extension";
+export type { Contact, ConversationPage, ConversationSummary, Device, DirectoryOptions, DirectorySettings, HistoryMessage, HistoryPage, IceServers, Limits, MentionOptions, MentionPage, OpenRoom, OpenRoomPage, PeoplePage, Person, Preferences, PushInfo, RoomInvitation, UnseenMention, } from "released/dist/extension";
+export { findRoom } from "released/dist/find_room";
 export type { ForwardOptions } from "released/dist/forward";
 export { type Account, type HttpOptions, register, requestToken } from "released/dist/http";
 export type { Report, ReportReason } from "released/dist/management";
 export type { MessageWriter, StreamOptions } from "released/dist/message_writer";
 export type { ClientOptions } from "released/dist/messaging";
-export { type Attachment, type Content, type Conversation, conversationId, type Edit, type Events, type GrowingMessage, type Member, type Message, mentionsAccount, type Notice, newMessageId, type Presence, type Profile, type Protection, type Reaction, type ReactionChange, type Room, } from "released/dist/model";
+export { type Attachment, type Content, type Conversation, conversationId, type Edit, type EditedContent, type Events, type GrowingMessage, type Member, type Message, mentionsAccount, type Notice, newMessageId, type Presence, type Profile, type Protection, type Reaction, type ReactionChange, type Room, } from "released/dist/model";
 export { nameMatcher } from "released/dist/names";
-export { type HostChoice, isNetworkId, type JoinMode, type Network, type NetworkCluster, type NetworkStatus, } from "released/dist/network";
+export { type HostChoice, isNetworkId, type JoinMode, type Network, type NetworkCluster, type NetworkStatus, type WaitingWrites, } from "released/dist/network";
 export type { Fetch, HttpResponse } from "released/dist/platform";
 export type { PrivateContacts } from "released/dist/private_contacts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "released/dist/private_model";
+export { hostsOfKey, type KeyLogin, type KeyLoginOptions, keyWithHosts, logInWithKey } from "released/dist/recovery";
 export type { SearchOptions, SearchPage } from "released/dist/search";
 export type { SearchCursor } from "released/dist/search_cursor";
 export { beginSignOn, endSignOn, finishSignOn, type SignedOn, SignOnError, type SignOnLogout, type SignOnProvider, type SignOnRequest, signOnProviders, } from "released/dist/sign_on";
@@ -1828,8 +1852,8 @@ import { DeviceKeys } from "released/dist/device_keys";
 import type { DeviceStore } from "released/dist/device_store";
 import { EncryptedMessages } from "released/dist/encrypted_messages";
 import { Encryption } from "released/dist/encryption";
-import { type ConversationPage, type ConversationSummary, type HistoryMessage, type HistoryPage, type Response } from "released/dist/extension";
-import { type Attachment, type Content, type Conversation, type Edit, type Event, type Message, type Outgoing, type ReactionChange } from "released/dist/model";
+import { type ConversationPage, type ConversationSummary, type HistoryMessage, type HistoryPage, type MentionOptions, type MentionPage, type Preferences, type Response } from "released/dist/extension";
+import { type Attachment, type Conversation, type Edit, type EditedContent, type Event, type Message, type Outgoing, type ReactionChange } from "released/dist/model";
 import { Network } from "released/dist/network";
 import { type Bytes } from "released/dist/platform";
 import { Session, type SessionOptions } from "released/dist/session";
@@ -1873,16 +1897,14 @@ export class Messaging extends Session {
     fetchMessage(conversation: Conversation, mid: number): Promise<HistoryMessage | undefined>;
     pinMessage(conversation: Conversation, mid: number, pinned?: boolean): Promise<void>;
     pins(conversation: Conversation): Promise<HistoryMessage[]>;
+    mentions({ conversation, token, limit }?: MentionOptions): Promise<MentionPage>;
     hide(conversation: Conversation, mid?: number): Promise<void>;
     clearHistory(conversation: Conversation, mid?: number): Promise<void>;
-    edit(conversation: Conversation, mid: number, content: string | Pick<Content, "text" | "data" | "extend">): Promise<Edit>;
+    edit(conversation: Conversation, mid: number, content: string | EditedContent): Promise<Edit>;
     react(conversation: Conversation, mid: number, text: string): Promise<ReactionChange>;
     markRead(conversation: Conversation, mid: number): Promise<void>;
     receipts(conversation: Conversation): Promise<Map<string, number>>;
-    setPreferences(conversation: Conversation, { pinned, muted }: {
-        pinned?: boolean;
-        muted?: boolean;
-    }): Promise<void>;
+    setPreferences(conversation: Conversation, { pinned, muted, markedUnread }: Preferences): Promise<void>;
     sendTyping(conversation: Conversation): boolean;
     upload(conversation: Conversation, file: Blob | Uint8Array, options?: UploadOptions): Promise<Attachment>;
     protected reserve(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions): Promise<Reservation>;
@@ -1910,6 +1932,7 @@ export class Messaging extends Session {
 declare module "released/dist/model" {
 import type { TimError } from "released/dist/errors";
 import type { ConversationSummary } from "released/dist/extension";
+import type { WaitingWrites } from "released/dist/network";
 import type { PrivateContact, PrivateMessage } from "released/dist/private_model";
 import { type Int64, type Payload } from "released/dist/wire";
 export type Conversation = {
@@ -1953,6 +1976,7 @@ export interface Content {
         id: string;
     };
     mentions?: string[] | "everyone";
+    addedMentions?: string[] | "everyone";
     forwarded?: boolean;
 }
 export interface Outgoing {
@@ -1978,7 +2002,8 @@ export interface GrowingMessage extends Pick<Message, "conversation" | "from" | 
     text: string;
     hasGap: boolean;
 }
-export type Edit = Pick<Message, "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | "text" | "data" | "extend" | keyof Protection>;
+export type EditedContent = Pick<Content, "text" | "data" | "extend" | "addedMentions">;
+export type Edit = Pick<Message, "conversation" | "from" | "mid" | "timestamp" | "timestampNs" | keyof EditedContent | keyof Protection>;
 export interface Reaction extends Pick<Message, "timestamp" | "timestampNs" | "data" | "extend" | "encrypted"> {
     account: string;
     text: string;
@@ -2019,6 +2044,8 @@ export interface Profile {
     photoTidAlbum?: string[];
     readonly bot?: boolean;
     readonly deleted?: boolean;
+    readonly handle?: string;
+    readonly deactivated?: boolean;
     extend?: Record<string, string>;
     readonly createtime?: Int64;
 }
@@ -2074,6 +2101,7 @@ export interface Events {
         epoch: number;
     };
     conversations: readonly ConversationSummary[];
+    waiting: readonly WaitingWrites[];
     privateContacts: readonly PrivateContact[];
     privateMessage: {
         contact: string;
@@ -2115,9 +2143,9 @@ export const OdType: {
     readonly Reaction: 21;
     readonly Gap: 22;
 };
-export const mentionsAccount: ({ from, mentions }: Pick<Message, "from" | "mentions">, account: string) => boolean;
-export function toExtend({ extend, mentions, forwarded }: Content): Content["extend"];
-export function fromExtend(keys?: Content["extend"]): Pick<Content, "extend" | "mentions" | "forwarded">;
+export const mentionsAccount: ({ from, mentions, addedMentions }: Pick<Message, "from" | "mentions" | "addedMentions">, account: string) => boolean;
+export function toExtend({ extend, mentions, addedMentions, forwarded }: Content): Content["extend"];
+export function fromExtend(keys?: Content["extend"]): Pick<Content, "extend" | "mentions" | "addedMentions" | "forwarded">;
 export const newMessageId: () => string;
 export function checkMessageId(id?: string | number): void;
 export const asContent: (content: string | Content) => Content;
@@ -2126,7 +2154,6 @@ export const namesMid: ({ mid, after, extend }: Payload & {
     after?: unknown;
 }) => boolean;
 export function toMessage(wire: Payload, me: string): Message;
-export const MENTION_EVERYONE = "tim.mention_everyone";
 export function toRoom(wire: Room): Room;
 export const toProfile: (wire: Profile) => Profile;
 export function toEdit(message: Message): Edit;
@@ -2142,6 +2169,7 @@ export function nameMatcher(query: string): (name: string) => boolean;
 declare module "released/dist/network" {
 import type { DeviceKeys, Host } from "released/dist/device_keys";
 import type { DeviceStore } from "released/dist/device_store";
+import type { Conversation } from "released/dist/model";
 export interface NetworkCluster {
     id: string;
     clientUrl?: string;
@@ -2164,6 +2192,10 @@ export interface NetworkStatus {
     standbyState?: "copying" | "active" | "full" | "ending";
     unreachable?: string[];
 }
+export interface WaitingWrites {
+    conversation?: Conversation;
+    firstMid?: number;
+}
 export interface HostChoice {
     standby?: string;
     replace?: string;
@@ -2172,6 +2204,7 @@ export type JoinMode = "new" | "add" | "only";
 export const isNetworkId: (id: string) => boolean;
 export class Network {
     #private;
+    waiting: readonly WaitingWrites[];
     constructor(keys: DeviceKeys, host: Host, store: DeviceStore);
     status(): Promise<NetworkStatus>;
     find(address: string): Promise<NetworkStatus | undefined>;
@@ -2180,6 +2213,7 @@ export class Network {
     forgetStandby(): Promise<void>;
     token(): Promise<string>;
 }
+export function addressOf(recoveryKey: string): Promise<string>;
 }
 declare module "released/dist/outbox" {
 import { TimError } from "released/dist/errors";
@@ -2321,6 +2355,28 @@ export interface PrivateInviter {
     expiresMs: number;
 }
 }
+declare module "released/dist/recovery" {
+import { type HttpOptions } from "released/dist/http";
+import { type NetworkCluster } from "released/dist/network";
+export interface KeyLoginOptions extends HttpOptions {
+    device: {
+        id: string;
+        resource?: string;
+        termtyp?: number;
+    };
+    url?: string | string[];
+}
+export interface KeyLogin {
+    url: string;
+    address: string;
+    credentials: {
+        credential: string;
+    };
+}
+export function keyWithHosts(recoveryKey: string, hosts: NetworkCluster[]): string;
+export const hostsOfKey: (savedKey: string) => string[];
+export function logInWithKey(savedKey: string, options: KeyLoginOptions): Promise<KeyLogin>;
+}
 declare module "released/dist/search" {
 import type { HistoryMessage, HistoryPage } from "released/dist/extension";
 import type { Conversation } from "released/dist/model";
@@ -2375,7 +2431,7 @@ declare module "released/dist/session" {
 import { type ConnectionOptions, type State } from "released/dist/connection";
 import { type Event, type Events } from "released/dist/model";
 import { type Request } from "released/dist/outbox";
-import type { StandbySession } from "released/dist/standby";
+import type { Call, StandbySession } from "released/dist/standby";
 import { type Payload } from "released/dist/wire";
 export interface SessionOptions extends ConnectionOptions {
     timeoutMs?: number;
@@ -2405,7 +2461,7 @@ export abstract class Session {
     protected abstract rewound(): void;
     protected watchMids(): () => boolean;
     protected repairAfterRewinds(repair: () => Promise<void>): void;
-    protected followStandby(follow: (session: StandbySession) => (request: Request, result: Payload[]) => void): void;
+    protected followStandby(follow: (session: StandbySession) => Promise<Call>): void;
     protected updatePassword(password: string): void;
     protected updateCredential(credential: string): void;
     protected call(request: Request): Promise<Payload[]>;
@@ -2474,26 +2530,31 @@ export function finishSignOn(url: string, request: {
 export function endSignOn(url: string, login: SignOnLogout, options?: HttpOptions): Promise<string | undefined>;
 }
 declare module "released/dist/standby" {
-import type { Connection } from "released/dist/connection";
+import type { Connection, ConnectionOptions } from "released/dist/connection";
 import type { DeviceKeys, Host } from "released/dist/device_keys";
 import type { DeviceStore } from "released/dist/device_store";
-import type { EncryptedMessages } from "released/dist/encrypted_messages";
+import type { Event } from "released/dist/model";
+import type { Network } from "released/dist/network";
 import type { Request } from "released/dist/outbox";
 import type { Session } from "released/dist/session";
 import { type Payload } from "released/dist/wire";
+export type Call = (request: Request) => Promise<Payload[]>;
 export interface StandbySession {
     connection: Connection;
-    call(request: Request): Promise<Payload[]>;
-    lost(): void;
+    call: Call;
+    epoch(): number;
+    notify(event: Event): void;
 }
-interface StandbyHost extends StandbySession, Host {
+export interface StandbyHost extends StandbySession, Host {
     client: Pick<Session, "on">;
+    options: ConnectionOptions;
     keys: Pick<DeviceKeys, "run">;
-    messages: Pick<EncryptedMessages, "inLane">;
-    store: Pick<DeviceStore, "load">;
+    network: Pick<Network, "waiting">;
+    store: DeviceStore;
+    timeoutMs: number;
+    outboxSize: number;
 }
-export function follow(host: StandbyHost): (request: Request, result: Payload[]) => void;
-export {};
+export function follow(host: StandbyHost): Call;
 }
 declare module "released/dist/timeline_state" {
 import type { TimError } from "released/dist/errors";
@@ -2695,12 +2756,16 @@ type HistoryMessage = None<TypeBreaks<Released.HistoryMessage, Current.HistoryMe
 type HistoryPage = None<TypeBreaks<Released.HistoryPage, Current.HistoryPage, "HistoryPage">>;
 type IceServers = None<TypeBreaks<Released.IceServers, Current.IceServers, "IceServers">>;
 type Limits = None<TypeBreaks<Released.Limits, Current.Limits, "Limits">>;
+type MentionOptions = None<TypeBreaks<Released.MentionOptions, Current.MentionOptions, "MentionOptions">>;
+type MentionPage = None<TypeBreaks<Released.MentionPage, Current.MentionPage, "MentionPage">>;
 type OpenRoom = None<TypeBreaks<Released.OpenRoom, Current.OpenRoom, "OpenRoom">>;
 type OpenRoomPage = None<TypeBreaks<Released.OpenRoomPage, Current.OpenRoomPage, "OpenRoomPage">>;
 type PeoplePage = None<TypeBreaks<Released.PeoplePage, Current.PeoplePage, "PeoplePage">>;
 type Person = None<TypeBreaks<Released.Person, Current.Person, "Person">>;
+type Preferences = None<TypeBreaks<Released.Preferences, Current.Preferences, "Preferences">>;
 type PushInfo = None<TypeBreaks<Released.PushInfo, Current.PushInfo, "PushInfo">>;
 type RoomInvitation = None<TypeBreaks<Released.RoomInvitation, Current.RoomInvitation, "RoomInvitation">>;
+type UnseenMention = None<TypeBreaks<Released.UnseenMention, Current.UnseenMention, "UnseenMention">>;
 type ForwardOptions = None<TypeBreaks<Released.ForwardOptions, Current.ForwardOptions, "ForwardOptions">>;
 type Account = None<TypeBreaks<Released.Account, Current.Account, "Account">>;
 type HttpOptions = None<TypeBreaks<Released.HttpOptions, Current.HttpOptions, "HttpOptions">>;
@@ -2713,6 +2778,7 @@ type Attachment = None<TypeBreaks<Released.Attachment, Current.Attachment, "Atta
 type Content = None<TypeBreaks<Released.Content, Current.Content, "Content">>;
 type Conversation = None<TypeBreaks<Released.Conversation, Current.Conversation, "Conversation">>;
 type Edit = None<TypeBreaks<Released.Edit, Current.Edit, "Edit">>;
+type EditedContent = None<TypeBreaks<Released.EditedContent, Current.EditedContent, "EditedContent">>;
 type Events = None<TypeBreaks<Released.Events, Current.Events, "Events">>;
 type GrowingMessage = None<TypeBreaks<Released.GrowingMessage, Current.GrowingMessage, "GrowingMessage">>;
 type Member = None<TypeBreaks<Released.Member, Current.Member, "Member">>;
@@ -2729,6 +2795,7 @@ type JoinMode = None<TypeBreaks<Released.JoinMode, Current.JoinMode, "JoinMode">
 type Network = None<TypeBreaks<Released.Network, Current.Network, "Network">>;
 type NetworkCluster = None<TypeBreaks<Released.NetworkCluster, Current.NetworkCluster, "NetworkCluster">>;
 type NetworkStatus = None<TypeBreaks<Released.NetworkStatus, Current.NetworkStatus, "NetworkStatus">>;
+type WaitingWrites = None<TypeBreaks<Released.WaitingWrites, Current.WaitingWrites, "WaitingWrites">>;
 type Fetch = None<TypeBreaks<Released.Fetch, Current.Fetch, "Fetch">>;
 type HttpResponse = None<TypeBreaks<Released.HttpResponse, Current.HttpResponse, "HttpResponse">>;
 type PrivateContacts = None<TypeBreaks<Released.PrivateContacts, Current.PrivateContacts, "PrivateContacts">>;
@@ -2736,6 +2803,8 @@ type PrivateContact = None<TypeBreaks<Released.PrivateContact, Current.PrivateCo
 type PrivateInvitation = None<TypeBreaks<Released.PrivateInvitation, Current.PrivateInvitation, "PrivateInvitation">>;
 type PrivateInviter = None<TypeBreaks<Released.PrivateInviter, Current.PrivateInviter, "PrivateInviter">>;
 type PrivateMessage = None<TypeBreaks<Released.PrivateMessage, Current.PrivateMessage, "PrivateMessage">>;
+type KeyLogin = None<TypeBreaks<Released.KeyLogin, Current.KeyLogin, "KeyLogin">>;
+type KeyLoginOptions = None<TypeBreaks<Released.KeyLoginOptions, Current.KeyLoginOptions, "KeyLoginOptions">>;
 type SearchOptions = None<TypeBreaks<Released.SearchOptions, Current.SearchOptions, "SearchOptions">>;
 type SearchPage = None<TypeBreaks<Released.SearchPage, Current.SearchPage, "SearchPage">>;
 type SearchCursor = None<TypeBreaks<Released.SearchCursor, Current.SearchCursor, "SearchCursor">>;
