@@ -2,15 +2,14 @@
 
 use super::{cell, page_head};
 use std::fmt::Write as _;
-use tim_client::wire::complete::{
-    TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant, TimHistoryItem,
-    TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits, TimLinkPreview,
-    TimMention, TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush, TimReaction,
-    TimReceipt, TimRequest, TimResponse, TimSessionName,
-};
-use tim_client::wire::extension;
 use tim_client::wire::extension::mailbox::{
     TimMailbox, TimMailboxEntry, TimMailboxInfo, TimMailboxRequest, TimMailboxTokens,
+};
+use tim_client::wire::extension::{
+    self, TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant,
+    TimHistoryItem, TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits,
+    TimLinkPreview, TimMention, TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush,
+    TimReaction, TimReceipt, TimRequest, TimResponse, TimSessionName,
 };
 use tim_client::wire::frame::{client_frame, confirmation_frame, server_frame};
 use tim_client::wire::{
@@ -423,7 +422,7 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
 ];
 
 fn write_structs(page: &mut String) {
-    page.push_str("## Structs\nID is the Thrift field ID. An asterisk marks a required field. Some fields also have an [older form](messenger.md#older-forms).\n");
+    page.push_str("## Structs\nID is the Thrift field ID. An asterisk marks a required field.\n");
     for &(name, about, fields) in STRUCTS {
         let _ = writeln!(
             page,

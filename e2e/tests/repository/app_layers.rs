@@ -12,10 +12,9 @@ use tim_e2e::generate::repository_root;
 
 const LEFT_OUT: &str = "node/clients/left_out.txt";
 
-/// Returns the sources below a directory of `node/clients`, without tests, comments and the conversions to
-/// released types.
+/// Returns the sources below a directory of `node/clients`, without tests and comments.
 fn code(directory: &str) -> String {
-    let is_wanted = |path: &Path| !["tests", "compat"].contains(&path.file_stem().unwrap().to_str().unwrap());
+    let is_wanted = |path: &Path| path.file_stem().unwrap() != "tests";
     let mut paths = Vec::new();
     files(
         &repository_root().join("node/clients").join(directory),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use std::net::IpAddr;
 use tim_node_service::{Error, messenger};
 use tim_store::Priority;
-use tim_wire::complete::{COMMAND, TimFetch};
+use tim_wire::extension::{COMMAND, TimFetch};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::time::Instant;
 

@@ -6,7 +6,7 @@ use tim_config::NodeConfig;
 use tim_core::conversation;
 use tim_node_runtime::metrics::Metrics;
 use tim_node_service::{Error, Limit, tim};
-use tim_wire::complete::{TimResponse, response_frame};
+use tim_wire::extension::{TimResponse, response_frame};
 use tim_wire::{Encoding, ErrorCode, TimAck};
 
 /// The room and account that a rejected operation concerned.

@@ -23,7 +23,7 @@ use tim_node_runtime::Runtime;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::{Outgoing, Relayed};
-use tim_wire::complete::{TimEvent, event};
+use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 use typing::{TYPING_INTERVAL, TYPISTS_MAX};
 

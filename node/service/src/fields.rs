@@ -6,7 +6,7 @@ use crate::tim;
 use std::ops::Deref;
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_wire::IdScheme;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 
 /// The page size of a request without a `limit`.
 const LIMIT_DEFAULT: u32 = 50;

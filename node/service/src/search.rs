@@ -24,7 +24,7 @@ use tim_core::inbox::search::{Cursor, Position, Search as Merge, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
 use tim_node_runtime::Runtime;
 use tim_store::{AnnotatedPage, PageShape};
-use tim_wire::complete::{Needle, TimHistoryItem, TimResponse};
+use tim_wire::extension::{Needle, TimHistoryItem, TimResponse};
 use tokio::time::Instant;
 
 /// The longest text to search for.

@@ -35,7 +35,7 @@ use tim_core::id::Mid;
 use tim_core::rate::{Meter, Rate};
 use tim_core::streamed::{Config, Ending};
 use tim_node_runtime::{Runtime, clock};
-use tim_wire::complete::TimEvent;
+use tim_wire::extension::TimEvent;
 use tokio::sync::oneshot;
 
 /// How long a drain waits for open streams to be stored, and how often it checks.

@@ -7,7 +7,7 @@ use crate::support::raw::{self, Raw};
 use crate::support::socket::Socket;
 use crate::support::{eventually, http};
 use bytes::Bytes;
-use tim_wire::complete::{COMMAND, TimRequest, op};
+use tim_wire::extension::{COMMAND, TimRequest, op};
 use tim_wire::frame::{client_frame, confirmation_frame, empty_client_frame};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, WireStruct};

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimConversation, TimRequest, TimResponse, op};
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse, op};
 use tokio::time::sleep;
 
 /// The values of `tim.sync.scope`.

@@ -4,7 +4,7 @@ use super::eventually;
 use super::messenger::{messenger_auth, request};
 use super::person::{Person, profile_change};
 use super::raw::{self, Raw};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, Encoding, IdScheme, TimAuth, TimUserBean};
 
 pub const ENABLED: &str = "[directory]\nenabled = true\nsearches_per_minute = 0\n";

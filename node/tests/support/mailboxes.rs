@@ -3,8 +3,8 @@
 use super::messenger::request;
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;
-use tim_wire::complete::{TimRequest, TimResponse};
 use tim_wire::extension::mailbox::{ID_LABEL, TimMailboxRequest};
+use tim_wire::extension::{TimRequest, TimResponse};
 
 /// The random numbers that blind a token.
 pub struct Random;

@@ -3,8 +3,7 @@
 use super::raw::{Raw, auth};
 use bytes::Bytes;
 use std::sync::atomic::{AtomicI64, Ordering};
-use tim_wire::complete::{TimEvent, TimRequest, TimResponse, login};
-use tim_wire::extension;
+use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, login};
 use tim_wire::frame::empty_client_frame;
 use tim_wire::{Command, Encoding, ServerFrame, TimAuth, WireStruct};
 

@@ -18,7 +18,7 @@ use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tim_wire::TimAuth;
-use tim_wire::complete::login;
+use tim_wire::extension::login;
 
 pub const PAGE: &str = "http://127.0.0.1/chat";
 

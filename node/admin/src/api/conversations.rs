@@ -14,7 +14,7 @@ use tim_core::conversation::MemberStateChange;
 use tim_core::id::{AccountId, Mid};
 use tim_node_service::lists;
 use tim_node_service::messenger::{Chat, receipts};
-use tim_wire::complete::{TimConversation, TimHistoryItem};
+use tim_wire::extension::{TimConversation, TimHistoryItem};
 use utoipa::{IntoParams, ToSchema};
 
 const NANOS_PER_MILLI: i64 = 1_000_000;

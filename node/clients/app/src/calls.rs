@@ -12,8 +12,6 @@ mod transport;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tim_client::wire::ErrorCode;
-use tim_client::wire::complete::TimIce;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinSet;
@@ -30,7 +28,6 @@ const EVENTS_MAX: usize = 1024;
 
 /// The progress of a call.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallPhase {
     /// The other account's devices ring.
@@ -53,7 +50,6 @@ pub enum CallPhase {
 /// Why a call has ended on this device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallEnd {
     /// One side hung up after the answer.
@@ -75,7 +71,6 @@ pub enum CallEnd {
 /// The result of a call, as its caller has recorded it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallOutcome {
     /// It has not ended, or its caller has vanished.
@@ -96,7 +91,6 @@ pub enum CallOutcome {
 
 /// A call as its conversation shows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct CallRecord {
     /// Whether it began as a video call.
@@ -109,7 +103,6 @@ pub struct CallRecord {
 
 /// A call on this device.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Call {
     /// Its ID. A new one means that the previous call has ended.
@@ -131,7 +124,6 @@ pub struct Call {
 /// A message between the two peer connections.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "camelCase", rename_all_fields = "camelCase")]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallSignal {
     /// The caller's session description.
@@ -157,7 +149,6 @@ pub enum CallSignal {
 
 /// A notification about calls.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum CallEvent {
     /// A call has begun, or its phase has changed.
@@ -174,7 +165,6 @@ pub enum CallEvent {
 
 /// A STUN or TURN server.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct IceServer {
     /// Its URLs.
@@ -187,7 +177,6 @@ pub struct IceServer {
 
 /// The settings of a peer connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct IceConfiguration {
     /// Empty if the cluster has none. Calls then need a direct path.
@@ -276,11 +265,7 @@ impl Calls {
 
     /// Returns the servers with a new credential. Call it before each offer or answer.
     pub async fn ice_configuration(&self) -> Result<IceConfiguration> {
-        let found = match self.driver.core.link()?.ice_servers().await {
-            // An older server has neither the operation nor a TURN server.
-            Err(error) if error.is_rejection(&[ErrorCode::Parameters]) => TimIce::default(),
-            found => found?,
-        };
+        let found = self.driver.core.link()?.ice_servers().await?;
         let servers = found.servers.into_iter().map(|server| IceServer {
             urls: server.urls,
             username: server.username,

@@ -29,9 +29,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::deliveries::Exchange;
-use crate::complete::Event;
 use crate::state::{Shared, State};
-use crate::{Config, ConversationId, Error, ItemState, Options, Result, Status};
+use crate::{Config, ConversationId, Error, Event, ItemState, Options, Result, Status};
 
 pub(crate) const ENCODING: Encoding = Encoding::Thrift;
 const BACKOFF_MIN: Duration = Duration::from_millis(200);

@@ -5,12 +5,11 @@ use std::collections::{BTreeMap, HashMap};
 use tim_client::encryption::Protection as ClientProtection;
 use tim_client::messenger::{Chat, HistoryPage, Update};
 use tim_client::wire::TimMessage;
-use tim_client::wire::complete::{TimConversation, TimHistoryItem, contact, message as keys};
+use tim_client::wire::extension::{TimConversation, TimHistoryItem, contact, message as keys};
 use tim_client::wire::structs::operation;
 
-use crate::complete::{Conversation, Item};
 use crate::timeline_state::{Input, Message, Page, reaction_of};
-use crate::{Attachment, Contact, ConversationId, Error, Protection, Reaction, Result};
+use crate::{Attachment, Contact, Conversation, ConversationId, Error, Item, Protection, Reaction, Result};
 
 const PREVIEW_BYTES_MAX: usize = 256;
 

@@ -11,7 +11,6 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A failed call. After a store error, the call has changed nothing on the device.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Error {
     /// The call needs the server, which is unreachable or busy. Retry later.
     #[error("the server is unavailable ({reason}); retry later")]

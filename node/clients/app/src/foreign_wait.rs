@@ -2,9 +2,9 @@
 
 use tokio::sync::watch;
 
-use crate::complete::{Event, ListChange, TimelineChange};
 use crate::{
-    CallEvent, Calls, ConversationId, ConversationList, Error, Messenger, Result, StoredEvent, Timeline,
+    CallEvent, Calls, ConversationId, ConversationList, Error, Event, ListChange, Messenger, Result,
+    StoredEvent, Timeline, TimelineChange,
 };
 
 /// Waits as the objects' own methods do, until it is cancelled. Swift's streams use it.
@@ -29,7 +29,7 @@ impl CancellableWait {
 
     /// Waits for the next event.
     pub async fn event(&self, messenger: &Messenger) -> Result<Event> {
-        self.run(messenger.next_event_complete()).await
+        self.run(messenger.next_event()).await
     }
 
     /// Waits for the next stored event.
@@ -44,12 +44,12 @@ impl CancellableWait {
 
     /// Waits for a timeline's next changes.
     pub async fn timeline_changes(&self, timeline: &Timeline) -> Result<Vec<TimelineChange>> {
-        self.run(timeline.next_complete()).await
+        self.run(timeline.next()).await
     }
 
     /// Waits for the list's next changes.
     pub async fn list_changes(&self, conversations: &ConversationList) -> Result<Vec<ListChange>> {
-        self.run(conversations.next_complete()).await
+        self.run(conversations.next()).await
     }
 
     /// Waits for the next event of a call.

@@ -24,11 +24,7 @@
 //! The rest of the interface has only objects in an `Arc`, owned records and one error type, so that the
 //! feature `uniffi` can export it to other languages. Its futures need a Tokio runtime.
 
-#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
-
 mod calls;
-mod compat;
-pub mod complete;
 mod connection;
 mod convert;
 mod diff;
@@ -41,6 +37,7 @@ mod list;
 mod logging;
 mod media;
 mod messenger;
+mod model;
 mod options;
 mod peek;
 mod records;
@@ -55,10 +52,6 @@ pub use async_trait::async_trait;
 pub use calls::{
     Call, CallEnd, CallEvent, CallOutcome, CallPhase, CallRecord, CallSignal, Calls, IceConfiguration,
     IceServer,
-};
-pub use compat::{
-    Conversation, Event, Item, ListChange, Outgoing, Profile, TimelineChange, TimelineDetails,
-    TimelineSnapshot, peek,
 };
 pub use error::{Error, Result};
 #[cfg(feature = "uniffi")]
@@ -77,8 +70,12 @@ pub use messenger::rooms::{Invitation, LinkPreview, Room, RoomChange, RoomLink};
 pub use messenger::search::Found;
 pub use messenger::sign_on::{SignOnLink, SignOnOutcome, SignOnProvider, SignOnRequest};
 pub use messenger::{Messenger, generate_recovery_key, generate_store_key, repair_store};
-pub use options::{Options, Standby, TokenError, TokenProvider};
-pub use peek::peek_with;
+pub use model::{
+    Conversation, Event, Item, ListChange, Outgoing, Profile, TimelineChange, TimelineDetails,
+    TimelineSnapshot,
+};
+pub use options::{Options, TokenError, TokenProvider};
+pub use peek::{peek, peek_with};
 pub use records::{
     Attachment, Config, Contact, ConversationId, Device, EncryptionStatus, Identity, ItemState, OutgoingFile,
     Protection, Reaction, Receipt, Repair, Status, Trust,

@@ -5,11 +5,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::complete::{Conversation, ListChange};
 use crate::diff::{Step, diff};
 use crate::state::{Local, Shared, State};
 use crate::timeline_state::Action;
-use crate::{Contact, ConversationId, Result, convert};
+use crate::{Contact, Conversation, ConversationId, ListChange, Result, convert};
 
 /// An account's conversations: pinned ones first, then by latest activity. Each handle serves one view.
 #[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
@@ -18,12 +17,10 @@ pub struct ConversationList {
     shown: Mutex<Vec<Conversation>>,
 }
 
-#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl ConversationList {
     /// Returns the stored list, which later changes refer to.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "snapshot"))]
-    pub async fn snapshot_complete(&self) -> Result<Vec<Conversation>> {
+    pub async fn snapshot(&self) -> Result<Vec<Conversation>> {
         let list = self.shared.with(entries).await?;
         self.shown.lock().clone_from(&list);
         Ok(list)
@@ -31,8 +28,7 @@ impl ConversationList {
 
     /// Waits for the changes since the last result of this handle, which starts as an empty list. It is
     /// cancel safe.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "next"))]
-    pub async fn next_complete(&self) -> Result<Vec<ListChange>> {
+    pub async fn next(&self) -> Result<Vec<ListChange>> {
         let mut changed = self.shared.list_changed.subscribe();
         loop {
             let list = self.shared.with(entries).await?;

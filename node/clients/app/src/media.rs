@@ -2,8 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::complete::Item;
-use crate::{Error, Result};
+use crate::{Error, Item, Result};
 
 const VOICE_KEY: &str = "media.voice_millis";
 const THUMBNAIL_KEY: &str = "media.thumbnail";

@@ -24,11 +24,12 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::keys::generate_recovery_key;
-use crate::complete::Event;
 use crate::connection::{Core, ENCODING, Link, Session, login, server};
 use crate::state::{Shared, State};
 use crate::store::{self, KEY_BYTES};
-use crate::{Config, ConversationId, ConversationList, Error, Options, Repair, Result, Status, Timeline};
+use crate::{
+    Config, ConversationId, ConversationList, Error, Event, Options, Repair, Result, Status, Timeline,
+};
 
 /// The time limit for saving the encryption keys on the server before a disconnect.
 const KEY_SYNC_MAX: Duration = Duration::from_secs(2);
@@ -256,7 +257,7 @@ impl Messenger {
     async fn load(config: Config, options: Options) -> Result<Self> {
         let open = move || {
             let server = server::at(&config.server, &config)?;
-            let login_options = login::options(&config, &options)?;
+            let login_options = login::options(&config, &options);
             let mut state = State::open(Path::new(&config.store_path), &config.store_key)?;
             state.options = options.clone();
             Ok::<_, Error>(Core {

@@ -33,9 +33,6 @@ pub struct Options {
     /// login in each run.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub address: Option<String>,
-    /// The address's other host, if its user has an account there. A partner needs no option.
-    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
-    pub standby: Option<Standby>,
     /// Receives only the end of a long backlog, and loads the rest when it is shown. The skipped messages
     /// cause no events.
     #[cfg_attr(feature = "uniffi", uniffi(default = false))]
@@ -51,7 +48,6 @@ impl Default for Options {
             failover: false,
             media_cache_bytes: 64 << 20,
             address: None,
-            standby: None,
             gaps: false,
         }
     }
@@ -67,19 +63,6 @@ impl Options {
             Err(_) => Err(Error::unavailable("the token provider has not responded in 30 s")),
         }
     }
-}
-
-/// An address's second host, and its owner's login there.
-#[derive(Clone, Default)]
-#[non_exhaustive]
-#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
-pub struct Standby {
-    /// The host's URLs, separated by commas.
-    pub server: String,
-    /// The login name.
-    pub name: String,
-    /// The password.
-    pub password: String,
 }
 
 /// The app's identity provider. In Rust, implement it with [`async_trait`](macro@crate::async_trait).

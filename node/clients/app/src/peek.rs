@@ -5,11 +5,10 @@ use std::path::Path;
 use tim_client::messenger::{Chat, Fetcher};
 use tokio::task::spawn_blocking;
 
-use crate::complete::Conversation;
 use crate::connection::{login, server};
 use crate::state::State;
 use crate::store::{Kind, Scope, Store};
-use crate::{Config, ConversationId, Error, Options, Result, convert};
+use crate::{Config, Conversation, ConversationId, Error, Options, Result, convert};
 
 /// The number of recent conversations that are checked, beside the pinned ones.
 const CONVERSATIONS_MAX: u32 = 10;
@@ -28,9 +27,8 @@ pub async fn peek_with(config: Config, options: Options, timeout_millis: u32) ->
 }
 
 /// `peek_with` with the default options.
-#[cfg(feature = "uniffi")]
-#[uniffi::export(async_runtime = "tokio")]
-async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> {
+#[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
+pub async fn peek(config: Config, timeout_millis: u32) -> Result<Vec<Conversation>> {
     peek_with(config, Options::default(), timeout_millis).await
 }
 
@@ -62,7 +60,7 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
         let Some(chat) = Chat::of_item(&entry).filter(|_| entry.unread > 0) else {
             continue;
         };
-        let mut conversation = convert::conversation(chat.clone().into(), &entry.into());
+        let mut conversation = convert::conversation(chat.clone().into(), &entry);
         let stored = local
             .remove(&conversation.id)
             .and_then(|local| local.listed)

@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 /// The settings of a [`Messenger`](crate::Messenger).
 #[derive(Clone)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Config {
     /// The `ws` or `wss` URLs of one cluster, separated by commas. They are tried in turn.
@@ -54,7 +53,6 @@ impl fmt::Debug for Config {
 
 /// The state of the connection. The list, timelines and sending work in all of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Status {
     /// There is no valid credential. Call `login`.
@@ -79,7 +77,6 @@ pub enum Status {
 
 /// The name of a conversation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum ConversationId {
     /// The direct conversation with an account, which may be the own one.
@@ -99,7 +96,6 @@ pub enum ConversationId {
 
 /// The relationship with the other account of a direct conversation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Contact {
     /// None of the others, or not a direct conversation.
@@ -119,7 +115,6 @@ pub enum Contact {
 
 /// The state of a timeline's item.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum ItemState {
     /// The server has stored it.
@@ -140,7 +135,6 @@ pub enum ItemState {
 
 /// How a message was protected on its way.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Protection {
     /// The server could read it.
@@ -161,7 +155,6 @@ pub enum Protection {
 
 /// A message's file. Its name and type come from the sender, so do not trust them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Attachment {
     /// The file name.
@@ -174,7 +167,6 @@ pub struct Attachment {
 
 /// One account's reaction to a message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Reaction {
     /// The account.
@@ -187,7 +179,6 @@ pub struct Reaction {
 
 /// Another account's read position.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Receipt {
     /// The account.
@@ -198,7 +189,6 @@ pub struct Receipt {
 
 /// A file to send. The outbox takes a copy of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct OutgoingFile {
     /// Its path. The last component becomes the attachment's name.
@@ -209,7 +199,6 @@ pub struct OutgoingFile {
 
 /// Whether this device can use end-to-end encryption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum EncryptionStatus {
     /// The account has no identity. Generate a recovery key, and call `set_up_encryption`.
@@ -222,7 +211,6 @@ pub enum EncryptionStatus {
 
 /// The trust in an account's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Trust {
     /// It was pinned on first use, or accepted.
@@ -235,7 +223,6 @@ pub enum Trust {
 
 /// An account's encryption identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Identity {
     /// The text that users compare.
@@ -246,7 +233,6 @@ pub struct Identity {
 
 /// A device of this account.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Device {
     /// Its ID.
@@ -259,7 +245,6 @@ pub struct Device {
 
 /// The result of [`repair_store`](crate::repair_store).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Repair {
     /// The number of unsent messages and changes that were kept.

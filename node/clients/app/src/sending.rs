@@ -8,9 +8,8 @@ use tim_client::wire::extension::message as keys;
 use tim_client::wire::structs::operation;
 use tim_client::{Client, SendError, Sent};
 
-use crate::complete::Item;
 use crate::timeline_state::{Action, Unsent};
-use crate::{ItemState, Protection, convert};
+use crate::{Item, ItemState, Protection, convert};
 
 /// Sends an entry without encryption, and returns it as the server has stored it.
 pub(crate) async fn send_plain(

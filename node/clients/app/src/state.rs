@@ -14,12 +14,13 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 pub(crate) use self::shared::Shared;
-use crate::complete::{Conversation, Event, Item};
 use crate::messenger::sign_on::{PendingSignOn, ProviderSession};
 use crate::store::files::LocalFile;
 use crate::store::{Kind, Scope, Store, StoredMessages};
 use crate::timeline_state::{Action, END, Input, Message, Messages as _, TimelineState, Unsent};
-use crate::{ConversationId, ItemState, Options, Protection, Result, convert, media};
+use crate::{
+    Conversation, ConversationId, Event, Item, ItemState, Options, Protection, Result, convert, media,
+};
 
 /// The server's limit for `unread`.
 pub(crate) const UNREAD_MAX: u32 = 100;

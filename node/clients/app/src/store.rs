@@ -18,9 +18,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tim_client::file_lock::FileLock;
 
-use crate::complete::Item;
 use crate::timeline_state::Messages;
-use crate::{Error, ItemState, Repair, Result};
+use crate::{Error, Item, ItemState, Repair, Result};
 
 pub(crate) const KEY_BYTES: usize = 32;
 /// Version 2 has the search index, and copies of the queued files.

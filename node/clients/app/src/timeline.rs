@@ -15,13 +15,15 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::streams::StreamWriter;
-use crate::complete::{Item, Outgoing, TimelineChange, TimelineDetails, TimelineSnapshot};
 use crate::connection::Core;
 use crate::diff::{Step, diff};
 use crate::state::{Span, State, UNREAD_MAX};
 use crate::store::files::{self, NewFile};
 use crate::timeline_state::{Action, END, Input, Messages as _, Unsent};
-use crate::{ConversationId, Error, ItemState, Receipt, Result, convert, media};
+use crate::{
+    ConversationId, Error, Item, ItemState, Outgoing, Receipt, Result, TimelineChange, TimelineDetails,
+    TimelineSnapshot, convert, media,
+};
 
 const PAGE_SIZE: usize = 50;
 const WINDOW_MAX: usize = 10_000;
@@ -47,20 +49,17 @@ pub struct Timeline {
     shown: Mutex<TimelineSnapshot>,
 }
 
-#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Timeline {
     /// Returns the stored content, which later changes refer to.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "snapshot"))]
-    pub async fn snapshot_complete(&self) -> Result<TimelineSnapshot> {
+    pub async fn snapshot(&self) -> Result<TimelineSnapshot> {
         let (snapshot, _) = self.read().await?;
         self.shown.lock().clone_from(&snapshot);
         Ok(snapshot)
     }
 
     /// Waits for the changes since the last result of this handle, which starts empty. It is cancel safe.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "next"))]
-    pub async fn next_complete(&self) -> Result<Vec<TimelineChange>> {
+    pub async fn next(&self) -> Result<Vec<TimelineChange>> {
         let mut changed = self.changed.clone();
         loop {
             changed.mark_unchanged();
@@ -92,8 +91,7 @@ impl Timeline {
 
     /// Stores a message in the outbox, and returns its ID. It is sent once there is a connection, also after
     /// a restart.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "send"))]
-    pub async fn send_complete(&self, message: Outgoing) -> Result<i64> {
+    pub async fn send(&self, message: Outgoing) -> Result<i64> {
         let mut unsent = entry(Action::Message, Some(message.text));
         unsent.item.reply_to = message.reply_to;
         unsent.item.mentions = message.mentions;

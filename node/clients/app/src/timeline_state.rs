@@ -12,9 +12,8 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 use tim_client::encryption::e2ee;
 
-use crate::complete::Item;
 use crate::store::files::LocalFile;
-use crate::{Error, ItemState, Protection, Reaction, Result};
+use crate::{Error, Item, ItemState, Protection, Reaction, Result};
 
 /// The open end of a range of `mid` values.
 pub(crate) const END: i64 = i64::MAX;

@@ -16,14 +16,13 @@ use tim_client::wire::structs::operation;
 
 pub use self::connection::{Connection, SendOptions, Stored};
 use crate::timeline_state::{Input, Message, TimelineState, Unsent, is_same};
-use crate::{Item, Protection, complete, convert};
+use crate::{Item, Protection, convert};
 
 /// The messages per conversation that later deliveries are compared with.
 const RECENT_MAX: usize = 50;
 
 /// A delivery to print.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Entry {
     /// What it does.
     pub kind: Kind,
@@ -33,7 +32,6 @@ pub struct Entry {
 
 /// The effect of a delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Kind {
     /// A message of any type, or a change that cannot be decrypted.
     Message,
@@ -51,7 +49,6 @@ pub enum Kind {
 
 /// A text to send.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Line {
     /// Its conversation.
     pub chat: Chat,
@@ -65,11 +62,11 @@ pub struct Line {
 
 impl Line {
     fn into_unsent(self, sender: &str) -> Unsent {
-        let item = complete::Item {
+        let item = Item {
             sender: sender.to_owned(),
             id: self.id,
             text: Some(self.text),
-            ..complete::Item::default()
+            ..Item::default()
         };
         Unsent {
             item,
@@ -83,9 +80,7 @@ impl Line {
 #[derive(Debug, Default)]
 struct Log {
     timeline: TimelineState,
-    recent: BTreeMap<i64, complete::Item>,
-    /// The timeline's outbox as the released records that [`Transcript::unsent`] lends.
-    unsent: Vec<Item>,
+    recent: BTreeMap<i64, Item>,
     is_held: bool,
     last_sent: Option<i64>,
     /// A read position that the server lacks.
@@ -111,20 +106,12 @@ impl Log {
     }
 
     fn take_unsent(&mut self) -> Vec<Unsent> {
-        self.unsent.clear();
         std::mem::take(&mut self.timeline.unsent)
     }
 
     fn apply(&mut self, input: Input) {
         // Only a store can fail.
         let _ = self.timeline.apply(&mut self.recent, input);
-        let mut known = std::mem::take(&mut self.unsent).into_iter();
-        let lend = |Unsent { item, .. }: &Unsent| {
-            known
-                .find(|known| known.id == item.id)
-                .unwrap_or_else(|| item.clone().into())
-        };
-        self.unsent = self.timeline.unsent.iter().map(lend).collect();
         if self.recent.len() > RECENT_MAX {
             self.recent.pop_first();
         }
@@ -182,7 +169,6 @@ impl Transcript {
             let log = self.log(&chat);
             log.read = log.read.max(item.mid);
         }
-        let item = item.into();
         Some(Entry { kind, item })
     }
 
@@ -221,7 +207,7 @@ impl Transcript {
     /// Returns the queued lines, in order within each conversation.
     pub fn unsent(&self) -> impl Iterator<Item = (&Chat, &Item)> {
         let logs = self.logs.iter();
-        logs.flat_map(|(chat, log)| log.unsent.iter().map(move |item| (chat, item)))
+        logs.flat_map(|(chat, log)| log.timeline.unsent.iter().map(move |unsent| (chat, &unsent.item)))
     }
 
     /// Returns the oldest line that is not held, unless one is in flight. It is in flight until
@@ -255,7 +241,7 @@ impl Transcript {
                 log.last_sent = Some(mid);
                 log.apply(Input::Message(Message {
                     mid,
-                    item: item.clone().into(),
+                    item: item.clone(),
                     is_hidden: false,
                 }));
             }

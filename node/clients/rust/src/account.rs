@@ -13,7 +13,6 @@ const PATH: &str = "/tim2";
 
 /// A one-time login token, in the forms that the server returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct IssuedToken {
     /// The numeric form, from servers that support tim 2.0 clients.
     pub number: Option<Token>,

@@ -129,33 +129,25 @@ impl Client {
     /// The server and address of the current connection.
     pub(crate) fn address(&self) -> Option<(Arc<Server>, Address)> {
         let index = self.connected.load(Ordering::Relaxed);
-        let own = self.login.server(index);
-        let address = match index {
-            PARTNER => own.as_ref()?.addresses.first(),
-            _ => self.server.addresses.get(index),
+        let (server, index) = match index {
+            PARTNER => (self.login.partner_server()?, 0),
+            _ => (Arc::clone(&self.server), index),
         };
-        let address = address?.clone();
-        Some((own.unwrap_or_else(|| Arc::clone(&self.server)), address))
+        let address = server.addresses.get(index)?.clone();
+        Some((server, address))
     }
 
     /// The server of each host.
     pub(crate) fn servers(&self) -> Vec<Server> {
-        let server = |host| {
-            self.login
-                .server(host)
-                .unwrap_or_else(|| Arc::clone(&self.server))
-        };
-        let hosts = (0..self.login.host_count()).map(server);
-        hosts
-            .chain(self.login.server(PARTNER))
-            .map(Arc::unwrap_or_clone)
-            .collect()
+        let mut servers = vec![Server::clone(&self.server)];
+        servers.extend(self.login.partner_server().map(Arc::unwrap_or_clone));
+        servers
     }
 
-    /// The number of the host of the current connection. Only an address has more than one.
+    /// The host of the current connection: 1 for an address's partner, and otherwise 0.
     pub(crate) fn host(&self) -> Option<usize> {
         let index = self.connected.load(Ordering::Relaxed);
-        (index != DISCONNECTED).then(|| self.login.host_of(index))
+        (index != DISCONNECTED).then_some(usize::from(index == PARTNER))
     }
 
     /// Returns the logged-in account's ID.

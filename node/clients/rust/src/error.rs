@@ -6,7 +6,6 @@ use crate::Address;
 
 /// How the caller should react to a failed operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Advice {
     /// A retry after a short delay may succeed.
     RetryLater,
@@ -19,7 +18,6 @@ pub enum Advice {
 /// The server's reason for a rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{number}: {info}")]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Rejection {
     /// The protocol's error code.
     pub number: i32,
@@ -74,7 +72,6 @@ impl Rejection {
 
 /// A failed connection or login. No state was changed on the server.
 #[derive(Debug, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ConnectError {
     /// The options name no address. Retrying does not help.
     #[error("no address was given")]
@@ -134,7 +131,6 @@ impl ConnectError {
 
 /// A registration, a token request or a fetch that failed.
 #[derive(Debug, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum AccountError {
     /// No connection; nothing was changed. May be retried.
     #[error(transparent)]
@@ -162,7 +158,6 @@ pub enum AccountError {
 
 /// A message that was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum SendError {
     /// The server rejected the message.
     #[error("rejected: {0}")]
@@ -201,7 +196,6 @@ impl SendError {
 
 /// A failed request. A query changes nothing, and may be retried after any error but a rejection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum RequestError {
     /// The server rejected the request.
     #[error("rejected: {0}")]
@@ -219,7 +213,6 @@ pub enum RequestError {
 
 /// Why a client ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum CloseReason {
     /// The application closed it.
     #[error("closed by the application")]

@@ -22,7 +22,6 @@ pub struct Confirmation {
 
 /// The outcome of a message that the server has accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Sent {
     /// The message's ID, chosen by the client.
     pub id: i64,
@@ -34,7 +33,6 @@ pub struct Sent {
 
 /// An event of a client.
 #[derive(Debug, Clone, PartialEq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Event {
     /// Logged in, for the first time or again.
     Connected {

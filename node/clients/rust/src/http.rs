@@ -7,7 +7,7 @@ use hyper::http::request::Builder;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tim_catalogue::chain;
-use tim_wire::complete::TimFetch;
+use tim_wire::extension::TimFetch;
 use tokio::time::timeout;
 
 use crate::transport::Transport;

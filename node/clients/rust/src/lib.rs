@@ -18,15 +18,12 @@
 //! and [`private`] contacts that servers do not store. [`sign_on`] logs in through an OpenID Connect
 //! provider.
 
-#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
-
 mod account;
 mod address;
 // For `tim-app`. It is outside the compatibility promise.
 #[doc(hidden)]
 pub mod backoff;
 mod client;
-mod compat;
 mod connection;
 mod driver;
 pub mod encryption;

@@ -1,13 +1,12 @@
-//! How a client logs in at each of its server addresses: with its credentials, or as an address on one of two
-//! hosts.
+//! How a client logs in at each of its server addresses: with its credentials, or as an address, which
+//! can fail over to a partner.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::{SinkExt as _, StreamExt as _};
 use tim_e2ee::network::StandbyLogin;
-use tim_wire::complete::{TimRequest, TimResponse, login, op};
-use tim_wire::extension;
+use tim_wire::extension::{self, TimRequest, TimResponse, login, op};
 use tim_wire::{Encoding, ServerFrame, Token, WireStruct as _};
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
@@ -17,8 +16,6 @@ use crate::network::AddressLogin;
 use crate::partner::{Partner, Target};
 use crate::{Address, ConnectError, Credentials, Options, Rejection, Server};
 
-/// How often a host that has ended the session is asked whether it still hosts the address.
-const MOVE_CHECKS_MAX: u32 = 5;
 /// How long a login at the first host may take before one at the partner begins beside it.
 const HEAD_START: Duration = Duration::from_secs(2);
 /// The backoff between logins at the first host while the partner is in use.
@@ -42,21 +39,20 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// An address's hosts. Their server addresses alternate, so that the first reconnect already tries the other
-/// host.
+/// An address's first host, on which its owner has an account, and its partner.
 struct Hosts {
     address: String,
-    hosts: Vec<Host>,
-    /// Unused if the application has named a second host.
+    first: Server,
+    /// The latest token of the first host, which may resume its session.
+    token: Mutex<Option<String>>,
     partner: Arc<Partner>,
     partner_tls: Option<Arc<rustls::ClientConfig>>,
 }
 
-struct Host {
-    server: Arc<Server>,
-    owner: Credentials,
-    /// The latest token, which may resume its session.
-    token: Mutex<Option<String>>,
+impl Hosts {
+    fn token(&self) -> MutexGuard<'_, Option<String>> {
+        self.token.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Login {
@@ -64,26 +60,11 @@ impl Login {
         Self { keys, hosts: None }
     }
 
-    /// Replaces the server addresses in `options` with those of both hosts.
-    pub(crate) fn for_address(keys: LoginKeys, login: AddressLogin, options: &mut Options) -> Self {
-        let first = (options.server.clone(), options.credentials.clone(), login.token);
-        let standby = login.standby.map(|(server, owner)| (server, owner, None));
-        let mut hosts = Vec::new();
-        for (server, owner, token) in [Some(first), standby].into_iter().flatten() {
-            let token = Mutex::new(token);
-            let server = Arc::new(server);
-            hosts.push(Host { server, owner, token });
-        }
-        let rounds = hosts.iter().map(|host| host.server.addresses.len());
-        // A host without server addresses leaves none, and the login fails.
-        let rounds = rounds.clone().max().filter(|_| rounds.min() > Some(0));
-        options.server.addresses = (0..rounds.unwrap_or(0))
-            .flat_map(|round| hosts.iter().map(move |host| (round, &host.server.addresses)))
-            .map(|(round, addresses)| addresses[round % addresses.len()].clone())
-            .collect();
+    pub(crate) fn for_address(keys: LoginKeys, login: AddressLogin, first: Server) -> Self {
         let hosts = Hosts {
             address: login.address,
-            hosts,
+            first,
+            token: Mutex::new(login.token),
             partner: login.partner,
             partner_tls: login.partner_tls,
         };
@@ -93,9 +74,9 @@ impl Login {
         }
     }
 
-    /// Returns the partner of a named device of an address that has no second host of the application's.
+    /// Returns the partner of a named device of an address.
     pub(crate) fn partner(&self) -> Option<&Arc<Partner>> {
-        let hosts = self.hosts.as_ref().filter(|hosts| hosts.hosts.len() == 1)?;
+        let hosts = self.hosts.as_ref()?;
         self.keys
             .as_ref()?
             .contains_key(login::DEVICE)
@@ -104,32 +85,13 @@ impl Login {
 
     pub(crate) fn set_partner(&self, login: Option<&StandbyLogin>) {
         if let Some((hosts, partner)) = self.hosts.as_ref().zip(self.partner()) {
-            partner.set(login, &hosts.hosts[0].server, hosts.partner_tls.as_ref());
+            partner.set(login, &hosts.first, hosts.partner_tls.as_ref());
         }
     }
 
-    pub(crate) fn host_count(&self) -> usize {
-        self.hosts.as_ref().map_or(1, |hosts| hosts.hosts.len())
-    }
-
-    /// Returns the number of the host that has the server address at `index`.
-    pub(crate) fn host_of(&self, index: usize) -> usize {
-        if index == PARTNER {
-            1
-        } else {
-            index % self.host_count()
-        }
-    }
-
-    /// Returns the TLS settings and timeouts for the server address at `index`, if they are not those of the
-    /// options.
-    pub(crate) fn server(&self, index: usize) -> Option<Arc<Server>> {
-        if index == PARTNER {
-            return Some(self.partner()?.target()?.server);
-        }
-        Some(Arc::clone(
-            &self.hosts.as_ref()?.hosts[self.host_of(index)].server,
-        ))
+    /// Returns the partner's server, if this device can log in there.
+    pub(crate) fn partner_server(&self) -> Option<Arc<Server>> {
+        Some(self.partner()?.target()?.server)
     }
 
     /// Logs in at the server address at `index` or, if that is down or slow, at the partner. Returns the
@@ -218,17 +180,16 @@ impl Login {
         let Some(hosts) = &self.hosts else {
             return connection::open(options, &self.keys, place).await;
         };
-        let host = &hosts.hosts[self.host_of(index)];
-        let earlier = host.token().clone();
+        let earlier = hosts.token().clone();
         let resumed = match earlier {
-            Some(token) => Some(host.log_in(options, &self.keys, place, token).await),
+            Some(token) => Some(self.log_in(options, place, token).await),
             None => None,
         };
         let (socket, logged_in) = match resumed {
             None | Some(Err(ConnectError::LoginRefused(_))) => {
-                let token = host.request_token(options, place).await?;
-                *host.token() = Some(token.clone());
-                host.log_in(options, &self.keys, place, token).await?
+                let token = request_token(options, place).await?;
+                *hosts.token() = Some(token.clone());
+                self.log_in(options, place, token).await?
             }
             Some(outcome) => outcome?,
         };
@@ -241,47 +202,9 @@ impl Login {
         Ok((socket, logged_in))
     }
 
-    /// Whether the host at `index` has stopped hosting the address, and there is another one.
-    #[tim_macros::boxed]
-    pub(crate) async fn has_moved(&self, options: &Options, index: usize) -> bool {
-        let hosts = self.hosts.as_ref().filter(|hosts| hosts.hosts.len() > 1);
-        let (Some(hosts), Some(place)) = (hosts, options.server.addresses.get(index)) else {
-            return false;
-        };
-        let policy = options.reconnect.unwrap_or_default();
-        for failures in 0..MOVE_CHECKS_MAX {
-            match hosts.hosts[self.host_of(index)]
-                .request_token(options, place)
-                .await
-            {
-                // The program that moves the address also logs in as its owner, and can evict this request.
-                Err(error) if error.may_heal() => {}
-                outcome => return outcome.is_err(),
-            }
-            let delay = crate::backoff::delay(policy.wait_min, policy.wait_max, failures, rand::random());
-            tokio::time::sleep(delay).await;
-        }
-        false
-    }
-}
-
-impl Host {
-    fn token(&self) -> MutexGuard<'_, Option<String>> {
-        self.token.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn options(&self, options: &Options, credentials: Credentials) -> Options {
-        Options {
-            server: Server::clone(&self.server),
-            credentials,
-            ..options.clone()
-        }
-    }
-
     async fn log_in(
         &self,
         options: &Options,
-        keys: &LoginKeys,
         place: &Address,
         token: String,
     ) -> Result<(Socket, LoggedIn), ConnectError> {
@@ -290,31 +213,35 @@ impl Host {
             name: None,
             domain: None,
         };
-        connection::open(&self.options(options, credentials), keys, place).await
-    }
-
-    /// Logs in as the owner for one request, and confirms none of its deliveries.
-    async fn request_token(&self, options: &Options, place: &Address) -> Result<String, ConnectError> {
         let options = Options {
-            encoding: Encoding::Thrift,
-            ..self.options(options, self.owner.clone())
+            credentials,
+            ..options.clone()
         };
-        let (mut socket, _) = connection::open(&options, &None, place).await?;
-        let response = timeout(options.limits.request_timeout, call_for_token(&mut socket)).await;
-        // The server also notices a connection that ends without a close frame.
-        let _ = timeout(options.limits.close_timeout, socket.close(None)).await;
-        match response
-            .ok()
-            .flatten()
-            .map(|response| (response.error, response.token))
-        {
-            Some((Some(error), _)) => Err(ConnectError::LoginRefused(Rejection::of_error(error))),
-            Some((None, Some(token))) => Ok(token),
-            _ => Err(ConnectError::Handshake {
-                address: place.clone(),
-                reason: "no response to the request for the address's token".to_owned(),
-            }),
-        }
+        connection::open(&options, &self.keys, place).await
+    }
+}
+
+/// Logs in as the owner for one request, and confirms none of its deliveries.
+async fn request_token(options: &Options, place: &Address) -> Result<String, ConnectError> {
+    let options = Options {
+        encoding: Encoding::Thrift,
+        ..options.clone()
+    };
+    let (mut socket, _) = connection::open(&options, &None, place).await?;
+    let response = timeout(options.limits.request_timeout, call_for_token(&mut socket)).await;
+    // The server also notices a connection that ends without a close frame.
+    let _ = timeout(options.limits.close_timeout, socket.close(None)).await;
+    match response
+        .ok()
+        .flatten()
+        .map(|response| (response.error, response.token))
+    {
+        Some((Some(error), _)) => Err(ConnectError::LoginRefused(Rejection::of_error(error))),
+        Some((None, Some(token))) => Ok(token),
+        _ => Err(ConnectError::Handshake {
+            address: place.clone(),
+            reason: "no response to the request for the address's token".to_owned(),
+        }),
     }
 }
 

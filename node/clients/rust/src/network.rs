@@ -38,9 +38,9 @@ use std::time::Duration;
 
 use tim_e2ee::{Error, RecoveryKey, network};
 
+use crate::Client;
 use crate::encryption::ClientHost;
 use crate::partner::Partner;
-use crate::{Client, Credentials, Server};
 
 pub use crate::outbox::Waiting;
 pub use tim_e2ee::network::{
@@ -52,7 +52,7 @@ pub use tim_e2ee::network::{
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
 /// How to log in as an address. The server and credentials in [`Options`](crate::Options) are those of its
-/// owner on one host.
+/// owner on its first host.
 ///
 /// To get a token, the client briefly logs in as the owner, which counts towards that account's session
 /// limit.
@@ -65,7 +65,6 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 pub struct AddressLogin {
     pub(crate) address: String,
     pub(crate) token: Option<String>,
-    pub(crate) standby: Option<(Server, Credentials)>,
     pub(crate) partner: Arc<Partner>,
     pub(crate) partner_tls: Option<Arc<rustls::ClientConfig>>,
 }
@@ -77,7 +76,6 @@ impl AddressLogin {
         Self {
             address: to_account(&address.into()).into_owned(),
             token: None,
-            standby: None,
             partner: Arc::default(),
             partner_tls: None,
         }
@@ -97,16 +95,6 @@ impl AddressLogin {
     pub fn token(self, token: String) -> Self {
         Self {
             token: Some(token),
-            ..self
-        }
-    }
-
-    /// Fails over to the address's other host, where `credentials` are its owner's. Each host gets only its
-    /// own credentials.
-    #[must_use]
-    pub fn standby(self, server: Server, credentials: Credentials) -> Self {
-        Self {
-            standby: Some((server, credentials)),
             ..self
         }
     }
@@ -176,7 +164,7 @@ impl Client {
         network::token(&self.network_host()).await
     }
 
-    /// Whether the current connection is to the [other host](AddressLogin::standby), or to a partner.
+    /// Whether the current connection is to the address's partner.
     #[must_use]
     pub fn is_on_standby(&self) -> bool {
         self.host().is_some_and(|host| host > 0)

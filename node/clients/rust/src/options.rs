@@ -13,7 +13,6 @@ use crate::{Address, AddressError};
 
 /// A server: the addresses of one cluster.
 #[derive(Debug, Clone)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Server {
     /// Tried in turn.
     pub addresses: Vec<Address>,
@@ -68,7 +67,6 @@ impl FromStr for Server {
 
 /// How to log in.
 #[derive(Clone)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Credentials {
     /// With a name and password, which also work for reconnecting.
     Password {
@@ -153,7 +151,6 @@ impl fmt::Debug for Credentials {
 
 /// How to reconnect after a disconnect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct ReconnectPolicy {
     /// The delay before the first attempt, doubled for each further one. It is jittered, so that the clients
     /// of a failed node do not all reconnect at once. There is no delay after a server drains.
@@ -177,7 +174,6 @@ impl Default for ReconnectPolicy {
 
 /// When a delivery is confirmed. The server resends unconfirmed deliveries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Confirm {
     /// As soon as it is in the application's queue.
     #[default]
@@ -190,7 +186,6 @@ pub enum Confirm {
 
 /// The client's memory limits and timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Limits {
     /// Maximum messages in flight. A further one waits for an outcome.
     pub in_flight_max: usize,
@@ -237,7 +232,6 @@ impl Default for Limits {
 
 /// The options of a client.
 #[derive(Debug, Clone)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Options {
     /// The server to connect to.
     pub server: Server,

@@ -25,7 +25,7 @@ pub struct DataCenter {
 /// a single cluster.
 ///
 /// # Errors
-/// No address responds, or the server is older than this route.
+/// No address responds, or the server lacks this route.
 pub async fn route(server: &Server, account: &str) -> Result<Vec<DataCenter>, AccountError> {
     let query = utf8_percent_encode(account, NON_ALPHANUMERIC);
     let path = format!("/route?account={query}");

@@ -63,7 +63,7 @@ pub struct Begun {
     pub flow: String,
 }
 
-/// A completed sign-on. It has either a credential or a token.
+/// A completed sign-on.
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct SignedOn {
@@ -71,8 +71,6 @@ pub struct SignedOn {
     pub account: String,
     /// The [device credential](crate::messenger::MessengerOptions::credential).
     pub credential: Option<String>,
-    /// A JWT, from a cluster below feature level 5.
-    pub token: Option<String>,
     /// When the login expires, in Unix milliseconds.
     pub expires_at_millis: Option<i64>,
     /// Store it for [`end`].
@@ -108,7 +106,7 @@ pub enum Error {
 /// Returns the providers of a tenant. The default tenant's domain is empty.
 ///
 /// # Errors
-/// [`Error::Request`] if the server is older than 0.6.0.
+/// [`Error::Request`] if the server cannot be reached.
 pub async fn providers(server: &Server, tenant: &str) -> Result<Vec<Provider>, Error> {
     let step = format!(
         "providers?tenant={}",
@@ -162,7 +160,6 @@ pub async fn finish(server: &Server, flow: &str, response: &str, device: &str) -
         Some(SignedOn {
             account: text(body, "account")?,
             credential: text(body, "credential"),
-            token: text(body, "token"),
             expires_at_millis: body["expiresAt"].as_i64(),
             logout_hint: text(body, "logoutHint"),
             display_name: text(body, "displayName"),
@@ -223,9 +220,7 @@ async fn call<T>(
         });
     }
     read(&body).filter(|_| status == StatusCode::OK).ok_or_else(|| {
-        let reason = format!(
-            "HTTP status {status} at {path}; sign-on needs version 0.6.0, and a proxy must pass this path"
-        );
+        let reason = format!("HTTP status {status} at {path}; a proxy must pass this path");
         Error::Request(AccountError::NotTim { address, reason })
     })
 }

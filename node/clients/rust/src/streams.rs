@@ -11,7 +11,6 @@ use crate::{Client, RequestError, SendError};
 
 /// The form in which a subscriber receives a virtual room's frames.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum StreamForm {
     /// As an [`crate::Event::Stream`], with type and owner.
     Struct,

@@ -8,7 +8,6 @@ use rustls_pki_types::pem::PemObject as _;
 
 /// The CA certificates are unusable. Retrying does not help.
 #[derive(Debug, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum TrustError {
     /// There is no certificate in the text.
     #[error("no PEM certificate found")]

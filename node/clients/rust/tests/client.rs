@@ -11,9 +11,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fake_server::{FakeServer, NODE, Session, options};
-use tim_client::messenger::MessengerOptions;
-use tim_client::network::AddressLogin;
-use tim_client::wire::extension::TimResponse;
 use tim_client::wire::structs::{business, operation};
 use tim_client::wire::{
     ClientRequest, Command, Encoding, ErrorCode, Tid, TimAck, TimAuth, TimMessage, TimMessageList, Token,
@@ -234,29 +231,6 @@ async fn a_refused_login_is_not_tried_elsewhere() {
 }
 
 #[tokio::test]
-async fn first_login_of_an_address_is_final_only_if_both_hosts_refuse() {
-    for busy in [[true, false], [false, true], [false, false]] {
-        let hosts = [FakeServer::start().await, FakeServer::start().await];
-        let standby = options(&[&hosts[1]]);
-        let login = AddressLogin::new(NODE).standby(standby.server, standby.credentials);
-        let messenger = MessengerOptions::default().address(login);
-        let connecting = tokio::spawn(Client::connect_messenger(options(&[&hosts[0]]), messenger));
-        for (host, is_busy) in hosts.iter().zip(busy) {
-            let mut session = host.accept().await;
-            session.request().await;
-            if is_busy {
-                session.close(1013, "5104 TIM-N113 too many logins wait").await;
-            } else {
-                let refusal = TimAck::failure(Command::Auth, ErrorCode::PermissionDenied);
-                session.send(Command::Ack, None, &refusal).await;
-            }
-        }
-        let error = connecting.await.unwrap().err().unwrap();
-        assert_eq!(error.may_heal(), busy.contains(&true), "{busy:?}: {error}");
-    }
-}
-
-#[tokio::test]
 async fn confirms_deliveries_and_filters_duplicates() {
     let server = FakeServer::start().await;
     let (_client, mut events, mut session) = connect(&server, options(&[&server])).await;
@@ -415,35 +389,6 @@ async fn a_forced_logout_is_final() {
         events.next().await,
         Some(Event::Closed(CloseReason::ForcedLogout))
     );
-}
-
-#[tokio::test]
-async fn address_follows_its_move_although_the_first_check_is_evicted() {
-    let old = FakeServer::start().await;
-    let new = FakeServer::start().await;
-    let standby = options(&[&new]);
-    let login = AddressLogin::new(NODE)
-        .token("first".to_owned())
-        .standby(standby.server, standby.credentials);
-    let connecting = Client::connect_messenger(options(&[&old]), MessengerOptions::default().address(login));
-    let (connected, mut session) = tokio::join!(Box::pin(connecting), old.accept_logged_in());
-    let (_client, mut events) = connected.unwrap();
-    assert!(matches!(events.next().await, Some(Event::Connected { .. })));
-    session
-        .send(Command::Ack, None, &TimAck::success(Command::Logout))
-        .await;
-    tokio::spawn(async move {
-        old.accept_logged_in().await.close(1000, "evicted").await;
-        let refusal = TimResponse {
-            error: Some(ErrorCode::Account.error()),
-            ..TimResponse::default()
-        };
-        let mut check = old.accept_logged_in().await;
-        check.answer(refusal).await;
-        while check.frame().await.is_some() {}
-    });
-    let event = events.next().await;
-    assert!(matches!(event, Some(Event::Reconnecting { .. })), "{event:?}");
 }
 
 #[tokio::test]

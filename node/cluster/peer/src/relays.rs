@@ -5,7 +5,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tim_core::id::{AccountId, RoomId, SessionId};
 use tim_proto::peer::v1 as peer;
-use tim_wire::complete::{TimEvent, TimResponse};
+use tim_wire::extension::{TimEvent, TimResponse};
 use tim_wire::frame::{BigData, server_frame};
 use tim_wire::{Command, Encoding, TimPresence, WireStruct};
 
@@ -76,7 +76,7 @@ impl Relayed {
                     event: Some(TimEvent::decode_payload(payload, Encoding::Thrift)?),
                     ..TimResponse::default()
                 };
-                return Ok(tim_wire::complete::response_frame(&response, encoding));
+                return Ok(tim_wire::extension::response_frame(&response, encoding));
             }
             Self::Message {
                 wire_id,

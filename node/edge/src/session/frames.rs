@@ -11,7 +11,7 @@ use tim_core::id::{AccountId, ConversationId};
 use tim_node_runtime::random;
 use tim_node_service::messenger::edit_for_others;
 use tim_peer::envelope::{Envelope, EnvelopeError};
-use tim_wire::complete::{TimEvent, TimResponse, event, response_frame};
+use tim_wire::extension::{TimEvent, TimResponse, event, response_frame};
 use tim_wire::frame::server_frame;
 use tim_wire::{
     Command, Encoding, ErrorCode, TimAck, TimMessage, TimNodes, WireStruct, message_list_payload,
@@ -94,7 +94,6 @@ pub(crate) fn fitted(message: &TimMessage, form: Form) -> Bytes {
 /// Encodes a response of command 98. A message that alone exceeds the frame limit is truncated, so that
 /// paging can pass it.
 pub(crate) fn response(mut response: TimResponse, form: Form) -> Result<Bytes, Refusal> {
-    response.add_older_forms();
     let mut frame = response_frame(&response, form.encoding);
     if frame.len() > form.frame_bytes_max
         && let Some([item]) = response.messages.as_deref_mut()
@@ -155,11 +154,10 @@ pub(crate) fn rewind(epoch: u64, encoding: Encoding) -> Bytes {
         rewind_epoch: Some(epoch.cast_signed()),
         ..TimEvent::default()
     };
-    let mut response = TimResponse {
+    let response = TimResponse {
         event: Some(event),
         ..TimResponse::default()
     };
-    response.add_older_forms();
     response_frame(&response, encoding)
 }
 

@@ -12,7 +12,7 @@ use tim_core::placement;
 use tim_core::session::Event;
 use tim_core::slots::Slots;
 use tim_core::tenant::Tenant;
-use tim_wire::complete::TimEvent;
+use tim_wire::extension::TimEvent;
 use tim_wire::{Encoding, WireStruct as _};
 
 /// The guest that receives the accounts whose tenant has changed.

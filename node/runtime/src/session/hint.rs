@@ -7,7 +7,7 @@ use smallvec::{SmallVec, smallvec};
 use std::sync::OnceLock;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
-use tim_wire::complete::{TimEvent, TimResponse, event, response_frame};
+use tim_wire::extension::{TimEvent, TimResponse, event, response_frame};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// An event and its cached encodings.

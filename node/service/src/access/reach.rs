@@ -22,7 +22,7 @@ use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::Receiver;
 use tim_store::Listed;
 use tim_wire::ErrorCode;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 const CACHED_MAX: u64 = 100_000;
 const CACHE_TTL: Duration = Duration::from_mins(10);

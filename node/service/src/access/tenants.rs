@@ -15,7 +15,7 @@ use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_wire::ErrorCode;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 
 impl AccessControl {
     /// Returns `tenants.enabled`.

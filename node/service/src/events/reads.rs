@@ -11,7 +11,7 @@ use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::inbox::shares_receipts;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
-use tim_wire::complete::{TimEvent, TimReceipt, event};
+use tim_wire::extension::{TimEvent, TimReceipt, event};
 
 /// The pause of a busy node after each batch.
 const GATHER_FOR: Duration = Duration::from_millis(250);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::{Outgoing, Recipients, Relayed, TypingRequest};
-use tim_wire::complete::event;
+use tim_wire::extension::event;
 use tim_wire::{Encoding, WireStruct as _};
 
 /// A node sends at most one `typing` event per account and conversation in this time.

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use std::collections::VecDeque;
 use tim_core::id::AccountId;
 use tim_core::inbox::{Item, Key, Token};
-use tim_wire::complete::{TimConversation, TimResponse};
+use tim_wire::extension::{TimConversation, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// The frame header, the member names, `id`, `more` and an empty token.
@@ -64,8 +64,6 @@ impl Page {
     fn add(&mut self, item: &Item, mut conversation: Option<TimConversation>) -> bool {
         if let Some(conversation) = &mut conversation {
             conversation.key = BASE64.encode(item.key.0);
-            // They count towards the size.
-            conversation.add_older_forms();
         }
         let json = conversation
             .as_ref()
@@ -132,7 +130,7 @@ mod tests {
             topic: Some("\u{1}".repeat(4)),
             preview: Some(tim_wire::TimMessage::default()),
             revision: Some("0123456789abcdef".to_owned()),
-            unseen_mentions: Some(vec![tim_wire::complete::TimMention::default(); 100]),
+            unseen_mentions: Some(vec![tim_wire::extension::TimMention::default(); 100]),
             ..TimConversation::default()
         };
         let mut token = None::<String>;
@@ -147,9 +145,8 @@ mod tests {
                 Err(error) => break error,
             };
             response.id = Some(i64::MIN);
-            response.add_older_forms();
             for encoding in Encoding::ALL {
-                assert!(tim_wire::complete::response_frame(&response, encoding).len() <= 1_024);
+                assert!(tim_wire::extension::response_frame(&response, encoding).len() <= 1_024);
             }
             token = response.token;
         };

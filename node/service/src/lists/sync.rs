@@ -16,7 +16,7 @@ use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Summary, Token};
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::databases::Urgency;
 use tim_store::{InboxList, Priority};
-use tim_wire::complete::TimResponse;
+use tim_wire::extension::TimResponse;
 
 struct ListSync<'a> {
     lists: &'a Lists,

@@ -12,7 +12,7 @@ use tim_core::inbox::{BadToken, Token};
 use tim_node_runtime::capacity::cache_bytes;
 use tim_node_runtime::change_feed::CACHED_FOR;
 use tim_node_runtime::expiring::ExpiringCache;
-use tim_wire::complete::TimResponse;
+use tim_wire::extension::TimResponse;
 
 const TEXT_BYTES_MAX: usize = (Token::MAX_BYTES * 4).div_ceil(3);
 /// A shorter token, of under 40 conversations, is always sent whole.

@@ -7,7 +7,7 @@ use tim_core::id::Mid;
 use tim_core::inbox::{Contact, MAX_UNREAD, Mention};
 use tim_store::{InboxDetails, Listed};
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimConversation, TimMention, contact, message};
+use tim_wire::extension::{TimConversation, TimMention, contact, message};
 
 /// Maximum length of a preview's text, of its `extend` values, and of a topic.
 const TEXT_BYTES_MAX: usize = 256;

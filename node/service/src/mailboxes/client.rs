@@ -23,8 +23,8 @@ use tim_core::mailbox::{
     DAY_SECONDS, MailboxId, Operation, PAGE_BYTES, PERIOD_DAYS, Page, Position, RECENT_PUTS, Refusal,
 };
 use tim_node_runtime::session::Mailbox as SessionInbox;
-use tim_wire::complete::{TimEvent, TimRequest, TimResponse, event};
 use tim_wire::extension::mailbox::{ENTRY_BYTES_MAX, TimMailbox, TimMailboxEntry, TimMailboxInfo};
+use tim_wire::extension::{TimEvent, TimRequest, TimResponse, event};
 use tokio::time::Sleep;
 
 /// No more puts are in flight than a mailbox recognises when they are repeated.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::collections::HashSet;
 use tim_core::mailbox::{Key, MailboxId, Operation, Position, Refusal};
 use tim_node_runtime::random;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 use tim_wire::extension::mailbox::{
     ENTRY_BYTES_MAX, ID_LABEL, INVITATION_SECONDS_MAX, TimMailboxRequest, proof_message,
 };

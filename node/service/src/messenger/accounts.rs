@@ -12,7 +12,7 @@ use crate::service::Service;
 use bytes::Bytes;
 use tim_catalogue::protocol::NO_SUCH_OBJECT;
 use tim_wire::ErrorCode;
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 
 pub(super) enum Request {
     Find { name: String, domain: Option<String> },

@@ -25,8 +25,8 @@ use tim_federation::{Address, Conversation, RoomName};
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_store::attachment::{self, Attachment};
-use tim_wire::complete::{TimAttachment, TimLimits, TimResponse, op};
 use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::extension::{TimAttachment, TimLimits, TimResponse, op};
 
 /// The paths on the client port begin with this, and end with a ticket.
 pub const PATH_PREFIX: &str = "/attachments/";

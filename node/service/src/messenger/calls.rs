@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD};
 use tim_catalogue::{Report, node as causes};
 use tim_node_runtime::clock;
-use tim_wire::complete::{TimIce, TimIceServer, TimResponse, op};
+use tim_wire::extension::{TimIce, TimIceServer, TimResponse, op};
 
 const PSEUDONYM_BYTES: usize = 12;
 

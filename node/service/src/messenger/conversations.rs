@@ -5,7 +5,7 @@ use crate::lists::Query;
 use crate::policy::{Background, BotsToo, Fetchable, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 pub(super) struct Request {
     token: Option<String>,

@@ -8,7 +8,7 @@ use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_node_runtime::Runtime;
-use tim_wire::complete::{TimDevice, TimResponse, op};
+use tim_wire::extension::{TimDevice, TimResponse, op};
 
 pub(super) enum Request {
     List,

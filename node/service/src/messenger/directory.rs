@@ -12,7 +12,7 @@ use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_core::name_search::{Bearer, NameQuery, TEXT_BYTES_MAX, shortened};
 use tim_store::{AccountPosition, ProfileUpdate};
-use tim_wire::complete::{TimDirectory, TimOpenRoom, TimPerson, TimResponse, op};
+use tim_wire::extension::{TimDirectory, TimOpenRoom, TimPerson, TimResponse, op};
 
 const WATCHED_MAX: usize = 100;
 const LIMIT_DEFAULT: usize = 20;

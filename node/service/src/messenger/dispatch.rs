@@ -14,7 +14,7 @@ use crate::service::Service;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 
 /// A running request, or why it was rejected. `None` if the feature does not run the operation.
 type Started<'a> = Option<Result<BoxFuture<'a, Reply>, Error>>;

@@ -21,7 +21,7 @@ use tim_core::conversation::{Grants, MemberList, Operation, Refusal, RoomBody, R
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_node_runtime::databases::Databases;
 use tim_store::PutKeys;
-use tim_wire::complete::{TimGrant, TimKeyRecord, TimResponse, op};
+use tim_wire::extension::{TimGrant, TimKeyRecord, TimResponse, op};
 use tim_wire::{Encoding, WireStruct};
 
 /// An upper bound for the bytes of a response around its records and grants.

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use tim_core::id::DeviceClass;
 use tim_node_runtime::session::Sender;
 use tim_wire::Tid;
-use tim_wire::complete::TimFetch;
+use tim_wire::extension::TimFetch;
 
 impl Service {
     /// Checks a fetch's operation, credentials and rate. Returns the principal for [`Self::extension`].

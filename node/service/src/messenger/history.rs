@@ -10,7 +10,7 @@ use crate::service::Service;
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::HistoryRange;
 use tim_store::{AnnotatedPage, PageShape};
-use tim_wire::complete::{TimHistoryItem, TimResponse, op};
+use tim_wire::extension::{TimHistoryItem, TimResponse, op};
 
 pub(super) struct Request {
     chat: Chat,
@@ -90,7 +90,7 @@ fn fitting(items: &[TimHistoryItem], bytes_max: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_wire::complete::response_frame;
+    use tim_wire::extension::response_frame;
     use tim_wire::{Encoding, TimMessage};
 
     #[test]

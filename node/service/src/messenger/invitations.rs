@@ -31,7 +31,7 @@ use tim_core::placement;
 use tim_node_runtime::{clock, random};
 use tim_store::{SecurityStamp, attachment};
 use tim_wire::ErrorCode;
-use tim_wire::complete::{TimInvitation, TimLinkPreview, TimResponse, op};
+use tim_wire::extension::{TimInvitation, TimLinkPreview, TimResponse, op};
 
 /// The longest validity of a link: 30 days.
 const LINK_SECONDS_MAX: i64 = 30 * 86_400;

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::fields::required;
 use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
-use crate::send::mention_rule::parse_rule;
+use crate::send::mention_rule::requested_rule;
 use crate::send::reactions::{is_removed, reaction_of};
 use crate::service::Service;
 use crate::tim::{self, stored_message};
@@ -21,8 +21,8 @@ use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
-use tim_wire::complete::{TimResponse, op};
 use tim_wire::extension::message::REACTION;
+use tim_wire::extension::{TimResponse, op};
 use tim_wire::structs::{message_kind, operation::REVOKE};
 use tim_wire::{Tid, TimMessage};
 
@@ -61,7 +61,7 @@ impl Handler for Request {
             Ok(Self::Configure(
                 fields.room()?,
                 change,
-                parse_rule(fields.mention_everyone.as_ref(), "request.mentionEveryone")?,
+                requested_rule(fields.mention_everyone.as_ref(), fields.extend.as_ref())?,
             ))
         }),
         declare(op::REMOVE_REACTION, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::future::{try_join, try_join3};
 use tim_core::id::{AccountId, RoomId};
 use tim_federation::{Address, RoomName};
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::extension::{TimResponse, op};
 
 /// The most contacts, and the most rooms, in a `joinNetwork` request.
 const SOURCES_MAX: usize = 256;

@@ -6,7 +6,7 @@ use crate::policy::{Bots, Fetch, MissingRoom, Ordering, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::feature::Feature;
-use tim_wire::complete::TimResponse;
+use tim_wire::extension::TimResponse;
 
 /// A response without its `id`.
 pub(super) type Reply = Result<TimResponse, Error>;

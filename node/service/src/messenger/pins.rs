@@ -12,7 +12,7 @@ use crate::service::Service;
 use futures::future::join;
 use tim_core::conversation::{MAX_PINS, Operation, PinChange, Refusal, RoomBody, RoomOperation};
 use tim_core::id::{AccountId, Mid};
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::extension::{TimResponse, op};
 
 pub(super) enum Request {
     Change(Chat, PinChange),

@@ -12,7 +12,7 @@ use tim_core::push::{Change, Provider, Registration};
 use tim_node_runtime::clock;
 use tim_push::Refusal;
 use tim_store::push::DeviceId;
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::extension::{TimResponse, op};
 
 pub(super) enum Request {
     Register { provider: String, address: String },

@@ -16,7 +16,7 @@ use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
 use tim_store::{MemberStateId, MemberStateOutcome};
 use tim_wire::IdScheme;
-use tim_wire::complete::{TimReceipt, TimResponse, op};
+use tim_wire::extension::{TimReceipt, TimResponse, op};
 
 /// Maximum receipts in a page.
 pub const PAGE_MAX: u32 = 1_000;

@@ -20,8 +20,8 @@ use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
 use tim_store::report::{AbuseReport, Details, Evidence, Filed, Filing, Resolution, Terms};
 use tim_telemetry::{attribute, counter, names};
-use tim_wire::complete::report::{COMMENT_BYTES_MAX, REASONS, TEXT_BYTES_MAX};
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::extension::report::{COMMENT_BYTES_MAX, REASONS, TEXT_BYTES_MAX};
+use tim_wire::extension::{TimResponse, op};
 
 const DAY_MS: i64 = 86_400_000;
 /// The most that a report keeps of a display name or a topic.

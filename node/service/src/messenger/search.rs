@@ -6,7 +6,7 @@ use crate::fields::required;
 use crate::policy::{Background, BotsToo, NoBots, NoFetch, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 pub(super) struct Request {
     /// `None` for all conversations.

@@ -9,7 +9,7 @@ use crate::service::Service;
 use crate::streamed::input;
 use crate::tim;
 use tim_core::id::AccountId;
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::extension::{TimResponse, op};
 
 pub(super) struct Request {
     chat: Chat,

@@ -5,7 +5,7 @@ use crate::chat::Chat;
 use crate::policy::{BotsToo, Immediate, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_wire::complete::{TimResponse, op};
+use tim_wire::extension::{TimResponse, op};
 
 pub(super) struct Request(Chat);
 

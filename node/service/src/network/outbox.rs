@@ -20,7 +20,7 @@ use tim_peer::shipments::Claim;
 use tim_store::hosting_task::{self, Kind};
 use tim_store::owed::{OwedPeer, Subject};
 use tim_store::{Host, MemberStateId};
-use tim_wire::complete::{TimOutbox, TimOutboxEvent};
+use tim_wire::extension::{TimOutbox, TimOutboxEvent};
 
 /// The most events in a request, and the most entries that a response examines.
 const EVENTS_MAX: usize = 64;

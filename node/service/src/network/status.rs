@@ -13,7 +13,7 @@ use tim_node_network::{Invitation, Network};
 use tim_store::attachment::Obstacle;
 use tim_store::hosting_task::{FileTally, FilesPass};
 use tim_store::{Host, HostingState};
-use tim_wire::complete::{TimHost, TimNetwork, hosting};
+use tim_wire::extension::{TimHost, TimNetwork, hosting};
 
 /// How long a response waits for another cluster's client URL.
 const CLIENT_URL_TIMEOUT: Duration = Duration::from_millis(500);

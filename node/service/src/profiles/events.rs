@@ -12,7 +12,7 @@ use tim_core::conversation::Standing;
 use tim_core::id::AccountId;
 use tim_core::presence::SessionEntry;
 use tim_node_runtime::session::{Relayed, SessionLocations};
-use tim_wire::complete::{TimEvent, event};
+use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// The most friends, and the most members of rooms, that one change notifies.

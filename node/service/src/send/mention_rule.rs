@@ -31,8 +31,22 @@ fn given_rule(extend: Option<&Keys>) -> Result<Option<&'static str>, Error> {
     parse_rule(rule, "extend: tim.mention_everyone")
 }
 
+/// Returns the setting of a `configureRoom` request.
+pub(crate) fn requested_rule(
+    rule: Option<&String>,
+    extend: Option<&Keys>,
+) -> Result<Option<&'static str>, Error> {
+    // A room's details have the setting in `extend`. Ignoring it here would leave the room unrestricted.
+    if rule.is_none() && given_rule(extend)?.is_some() {
+        return Err(Error::Invalid(format!(
+            "request.extend: configureRoom does not read {MENTION_EVERYONE}; set request.mentionEveryone"
+        )));
+    }
+    parse_rule(rule, "request.mentionEveryone")
+}
+
 /// Validates the setting. `field` names it in the error.
-pub(crate) fn parse_rule(rule: Option<&String>, field: &str) -> Result<Option<&'static str>, Error> {
+fn parse_rule(rule: Option<&String>, field: &str) -> Result<Option<&'static str>, Error> {
     match rule.map(String::as_str) {
         None => Ok(None),
         Some(MEMBERS) => Ok(Some(MEMBERS)),

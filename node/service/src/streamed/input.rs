@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::fields::{chat, invalid, required};
 use std::collections::BTreeMap;
 use tim_wire::IdScheme;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 
 /// A request to start a streamed message.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use tim_core::streamed::{Config, Effect, Ending, Rejection, Stream};
 use tim_core::time::Moment;
 use tim_node_runtime::session::{Relayed, SessionLocations};
 use tim_node_runtime::{Runtime, clock};
-use tim_wire::complete::{TimEvent, event};
+use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
 use tokio::sync::Notify;
 

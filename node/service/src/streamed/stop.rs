@@ -15,8 +15,8 @@ use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid};
 use tim_node_runtime::session::{Input, Mailbox, NODE_INBOX, Relayed};
 use tim_node_runtime::{Runtime, random};
-use tim_wire::complete::{TimEvent, event};
 use tim_wire::extension::message::REPLY_TO;
+use tim_wire::extension::{TimEvent, event};
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
 use tokio::sync::oneshot;
 

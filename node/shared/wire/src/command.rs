@@ -3,7 +3,6 @@
 /// The command of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Command {
     /// Result of an operation; from a client, the confirmation of a sync id.
     Ack = 12,

@@ -11,7 +11,6 @@ use crate::base58;
 
 /// The number of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct ConnectionId(pub u64);
 
 impl fmt::Display for ConnectionId {
@@ -23,7 +22,6 @@ impl fmt::Display for ConnectionId {
 /// The text is not a valid connection ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid connection ID: expected base58 or a 64-bit number")]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct NoConnectionId;
 
 impl FromStr for ConnectionId {

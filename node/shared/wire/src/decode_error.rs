@@ -4,7 +4,6 @@ use crate::ErrorCode;
 
 /// A payload that cannot be read. Decoding changes no state, and the same bytes fail again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum DecodeError {
     /// The payload ends inside a value.
     #[error("thrift: ends at byte {position}, in the middle of a value")]

@@ -2,7 +2,6 @@
 
 /// The encoding of a payload. A client chooses it per frame. The server uses the encoding of the login frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Encoding {
     /// Apache Thrift compact protocol, a bare struct.
     #[default]

@@ -6,7 +6,6 @@ use crate::structs::TimError;
 /// Why an operation failed, as reported in `TimAck.error`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(i32)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ErrorCode {
     /// The object already exists.
     HasExist = 4101,

@@ -1,36 +1,30 @@
 //! Command 98: the requests, responses and events that TimCluster adds to the tim protocol.
 //!
-//! The number is not a [`Command`](crate::Command), because that enum is released and exhaustive. A client
+//! The number is not a [`Command`](crate::Command), which lists the commands of upstream tim. A client
 //! receives this command only as a result of its own request, or after it has set [`login::EXTENSIONS`].
-//!
-//! The structs keep the fields of version 0.4.0, and skip later ones. The client's methods return the data of
-//! those.
 
-pub(crate) mod directory;
+mod directory;
 mod encryption;
-pub(crate) mod fetch;
+mod fetch;
 pub mod mailbox;
 mod needle;
-pub(crate) mod network;
-pub(crate) mod request;
-pub(crate) mod response;
+mod network;
+mod request;
+mod response;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::{Encoding, WireStruct as _};
 
+pub use directory::{TimDirectory, TimOpenRoom, TimPerson};
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
-pub use fetch::frozen_fetch::TimFetch;
+pub use fetch::TimFetch;
 pub use needle::Needle;
-pub use network::frozen_network::TimNetwork;
-pub use network::{TimHost, hosting, standby};
-pub use request::frozen_request::TimRequest;
-pub use request::op;
-pub use response::frozen_conversation::TimConversation;
-pub use response::frozen_event::TimEvent;
-pub use response::frozen_response::TimResponse;
+pub use network::{TimHost, TimNetwork, TimOutbox, TimOutboxEvent, hosting, standby};
+pub use request::{TimRequest, op, report};
 pub use response::{
-    TimAttachment, TimDevice, TimHistoryItem, TimLimits, TimPush, TimReaction, TimReceipt, contact, event,
+    TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimIce, TimIceServer, TimInvitation,
+    TimLimits, TimLinkPreview, TimMention, TimPush, TimReaction, TimReceipt, TimResponse, contact, event,
 };
 
 /// The command number.
@@ -39,13 +33,10 @@ pub const COMMAND: u8 = 98;
 /// Builds the frame that carries a response or an event.
 #[must_use]
 pub fn response_frame(response: &TimResponse, encoding: Encoding) -> Bytes {
-    frame(&response.encode_payload(encoding))
-}
-
-pub(crate) fn frame(payload: &[u8]) -> Bytes {
+    let payload = response.encode_payload(encoding);
     let mut frame = BytesMut::with_capacity(1 + payload.len());
     frame.put_u8(COMMAND);
-    frame.put_slice(payload);
+    frame.put_slice(&payload);
     frame.freeze()
 }
 
@@ -60,8 +51,7 @@ pub mod login {
     /// A stable device ID of 1 to 64 bytes. The device gets its own delivery cursor.
     pub const DEVICE: &str = "tim.device";
     /// With the value `1`, the device stores messages. It confirms every delivery itself, and its
-    /// conversation list has [`REVISION`](super::message::REVISION) and
-    /// [`EXPIRED_MID`](super::message::EXPIRED_MID). It needs [`EXTENSIONS`] and [`DEVICE`].
+    /// conversation list has `revision` and `expiredMid`. It needs [`EXTENSIONS`] and [`DEVICE`].
     pub const STORE: &str = "tim.store";
     /// With the value `1`, a [`GAP`](super::message::GAP) replaces all but the end of a long backlog. It has
     /// no effect without [`EXTENSIONS`].
@@ -82,7 +72,7 @@ pub mod profile {
     /// [`EXTENSIONS`](super::login::EXTENSIONS) receive it.
     pub const DELETED: &str = "tim.deleted";
     /// Key of `extend`, set by the server: the person's handle at a sign-on provider, such as an email
-    /// address. Servers before 0.7.0 let users set this key and the next two.
+    /// address.
     pub const HANDLE: &str = "tim.handle";
     /// Key of `extend`, set by the server: the name comes from a sign-on provider, and cannot be changed.
     pub const NAME_LOCKED: &str = "tim.nameLocked";
@@ -161,11 +151,4 @@ pub mod message {
     /// Key of `extend`: with the value `1`, the message invites to a call that still rings. It stays readable
     /// in an encrypted conversation, so that the server wakes the recipient's devices promptly.
     pub const RING: &str = "timcluster.ring";
-
-    /// Key of a preview's `extend`, set by the server: changes whenever this device may have missed a change
-    /// to a message.
-    pub const REVISION: &str = "tim.revision";
-    /// Key of a preview's `extend`, set by the server: the highest `mid` that retention has deleted, in
-    /// decimal.
-    pub const EXPIRED_MID: &str = "tim.expired_mid";
 }

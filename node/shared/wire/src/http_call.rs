@@ -11,7 +11,6 @@ const FORM: &str = "application/x-www-form-urlencoded";
 
 /// Why a call is malformed. Nothing has been changed, and the same bytes fail again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum UnreadableCall {
     /// The body is declared as a form, but is not one.
     #[error("the body is not a form: {0}")]

@@ -12,14 +12,9 @@
 //!
 //! `docs/clients/frames.md` specifies the format, and `docs/clients/README.md` the behaviour.
 
-#![warn(clippy::exhaustive_enums, clippy::exhaustive_structs)]
-
 pub mod account_id;
 mod base58;
 mod command;
-mod compat;
-#[doc(hidden)]
-pub mod complete;
 mod connection_id;
 mod decode_error;
 mod element_memory;
@@ -28,7 +23,6 @@ mod error_code;
 pub mod extension;
 pub mod forwarded;
 pub mod frame;
-mod frozen;
 pub mod http_call;
 mod json;
 mod login_token;

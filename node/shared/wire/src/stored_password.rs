@@ -11,7 +11,6 @@ const CHECKSUM_DIGITS_MIN: usize = 13;
 
 /// The forms of a stored password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum StoredPassword {
     /// Starts like a PHC string of argon2id, argon2i or argon2d. The rest is not validated.
     Argon2id,
@@ -26,7 +25,6 @@ pub enum StoredPassword {
 #[error(
     "unsupported password hash; expected Argon2 in PHC format, bcrypt with a cost of at most {BCRYPT_COST_MAX}, or a tim 2.0 numeric hash"
 )]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct UnknownForm;
 
 impl StoredPassword {

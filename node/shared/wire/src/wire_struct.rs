@@ -16,7 +16,6 @@ const PAYLOAD_CAPACITY: usize = 256;
 
 /// Describes a field of a struct, for client documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Field {
     /// Its number in thrift.
     pub id: i16,
@@ -109,49 +108,7 @@ pub(crate) mod sealed {
 
 /// Makes a struct of the protocol from the table of its fields:
 /// `required` or `optional`, number, JSON name, Rust name, type.
-///
-/// A released struct cannot gain a field without breaking Rust programs. With `frozen in MODULE`, the table
-/// makes two structs of the same name: the complete one, and in that module a copy without the fields of its
-/// `since` blocks. A struct that contains such a struct needs `frozen in` too.
 macro_rules! wire_struct {
-    (
-        $(#[$meta:meta])*
-        pub struct $name:ident frozen in $module:ident { $($released:tt)* }
-        $(since $version:literal {
-            $(
-                $(#[doc = $about:literal])*
-                optional $id:literal $member:literal $field:ident: $type:ty,
-            )*
-        })*
-    ) => {
-        $crate::wire_struct::wire_struct! {
-            $(#[$meta])*
-            pub struct $name {
-                $($released)*
-                $($(
-                    $(#[doc = $about])*
-                    #[doc = concat!(" Since ", $version, ".")]
-                    optional $id $member $field: $type,
-                )*)*
-            }
-        }
-
-        pub(crate) mod $module {
-            //! The struct as it was released.
-
-            #[allow(unused_imports, reason = "any released type can be that of a field")]
-            use {
-                bytes::Bytes,
-                std::collections::BTreeMap,
-                $crate::{extension::mailbox::*, extension::*, structs::*},
-            };
-
-            $crate::wire_struct::wire_struct! { $(#[$meta])* pub struct $name { $($released)* } }
-        }
-
-        $crate::frozen::conversion!($name => $module::$name, [] $($released)*);
-        $crate::frozen::conversion!($module::$name => $name, [$($($field)*)*] $($released)*);
-    };
     (
         $(#[$meta:meta])*
         pub struct $name:ident {
@@ -163,7 +120,6 @@ macro_rules! wire_struct {
     ) => {
         $(#[$meta])*
         #[derive(Clone, PartialEq, Default)]
-        #[allow(clippy::exhaustive_structs, reason = "a released struct grows through `since`")]
         pub struct $name {
             $(
                 $(#[doc = $about])*

@@ -9,7 +9,7 @@ use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::{self, DOMAIN, Raw};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::complete::{TimRequest, login, op};
+use tim_wire::extension::{TimRequest, login, op};
 use tim_wire::{Command, Encoding, TimAuth, Token};
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::placement::SLOT_COUNT;
 use tim_proto::control::v1::RepartitionPhase;
-use tim_wire::complete::{TimRequest, event, op};
 use tim_wire::extension::profile::DELETED;
+use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{Command, TimUserBean};
 

@@ -6,7 +6,7 @@ use crate::support::TestCluster;
 use crate::support::messenger::request;
 use crate::support::operators::Operators;
 use crate::support::raw::{DOMAIN, Raw};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 /// Two names that derive the same ID.
 const OWNER: &str = "alice.henderson@example.org";

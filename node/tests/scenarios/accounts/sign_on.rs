@@ -18,7 +18,7 @@ use crate::support::{TestCluster, http};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_config::secrets::Grant;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, Encoding, TimAuth, Token};
 
 const SETTINGS: &str =

@@ -11,7 +11,7 @@ use crate::support::{TestCluster, http, raw, sqlite};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 fn report(peer: &str, mid: Option<i64>, reason: &str) -> TimRequest {
     TimRequest {

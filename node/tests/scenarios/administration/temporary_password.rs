@@ -5,7 +5,7 @@ use crate::support::administered::Administered;
 use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::Raw;
 use serde_json::json;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 #[tim_macros::scenario]
 async fn password_is_temporary_on_request_until_its_user_chooses_another() {

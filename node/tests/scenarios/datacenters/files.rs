@@ -14,8 +14,8 @@ use std::path::Path;
 use std::time::Duration;
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest};
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::operation::NORMAL;
 
 /// A copy of it takes four steps.

@@ -9,7 +9,7 @@ use crate::support::{Wait, replace_file};
 use serde_json::Value;
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tokio::time::sleep;
 
 #[tim_macros::scenario]

@@ -9,8 +9,8 @@ use crate::support::messenger::request;
 use crate::support::{TestCluster, eventually, http};
 use serde_json::Value;
 use std::time::Duration;
-use tim_wire::complete::{TimRequest, hosting, op};
 use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::extension::{TimRequest, hosting, op};
 use tim_wire::structs::operation::REVOKE;
 use tim_wire::{Command, TimMessage};
 

@@ -18,7 +18,7 @@ use tim_proto::border::v1::shipment_result::Status;
 use tim_proto::bounded::FIELDS_MAX;
 use tim_proto::federation::v1::signals_client::SignalsClient;
 use tim_proto::federation::v1::{ComparisonResult, SendSignalsRequest, Shipment, comparison_result};
-use tim_wire::complete::{TimRequest, event, op};
+use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::business;
 use tonic::Code;
 

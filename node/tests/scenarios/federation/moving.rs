@@ -18,7 +18,7 @@ use tim_federation::{ClusterId, Scope};
 use tim_peer::shipments::{encode_address, encode_name};
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::{RequestStatesRequest, SyncAccountRequest, SyncAccountResponse};
-use tim_wire::complete::{TimRequest, hosting, op};
+use tim_wire::extension::{TimRequest, hosting, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
 

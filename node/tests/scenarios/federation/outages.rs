@@ -10,7 +10,7 @@ use crate::support::{TestCluster, eventually, operator};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_proto::control::v1::{RepartitionOperation, RepartitionPhase, StartRepartitionRequest};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 /// Makes a stopped cluster's owed rows 31 days older.
 fn age_owed_rows(net: &Federation, site: usize) {

@@ -5,7 +5,7 @@
 use crate::support::federation::users::{Master, User, assert_error, befriend, in_chat, join_with_standby};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use bytes::Bytes;
-use tim_wire::complete::{TimOutbox, TimRequest, op};
+use tim_wire::extension::{TimOutbox, TimRequest, op};
 
 async fn outbox(user: &mut User, chat: &str) -> TimOutbox {
     user.client.call(in_chat(op::OUTBOX, chat)).await.outbox.unwrap()

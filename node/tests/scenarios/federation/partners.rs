@@ -21,7 +21,7 @@ use tim_core::border::account::AccountRecord;
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::sync_account_response::Refusal;
 use tim_proto::federation::v1::{StandbyRequest, SyncAccountRequest, SyncAccountResponse};
-use tim_wire::complete::{TimRequest, login, op, standby};
+use tim_wire::extension::{TimRequest, login, op, standby};
 
 const ALICE: Master = Master(1);
 const BOB: Master = Master(2);

@@ -6,7 +6,7 @@ use crate::support::eventually;
 use crate::support::federation::users::{Master, User, assert_error, befriend, ciphertext, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use tim_wire::TimError;
-use tim_wire::complete::{TimRequest, event, op};
+use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::business;
 
 fn was_sent(net: &Federation, [one, other]: [usize; 2], text: &str) -> bool {

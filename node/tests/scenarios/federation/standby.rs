@@ -14,7 +14,7 @@ use crate::support::messenger::request;
 use futures::future::LocalBoxFuture;
 use std::time::Duration;
 use tim_catalogue::node::PARTNER_NOT_READY;
-use tim_wire::complete::{TimRequest, event, hosting, op, standby};
+use tim_wire::extension::{TimRequest, event, hosting, op, standby};
 use tim_wire::{Command, TimPresence};
 
 const ALICE: Master = Master(1);
@@ -162,7 +162,7 @@ fn change_standby() -> LocalBoxFuture<'static, (Federation, Owner, User, User)> 
         let mut tablet = owner.open("tablet").await;
         net.cut(ALPHA, GAMMA);
         choose_standby(&mut owner, 2, net.id(GAMMA)).await;
-        let names_no_chat = |one: &tim_wire::complete::TimEvent| {
+        let names_no_chat = |one: &tim_wire::extension::TimEvent| {
             one.kind == event::CHANGED && one.peer.is_none() && one.room.is_none()
         };
         tablet.client.event_where(names_no_chat).await;

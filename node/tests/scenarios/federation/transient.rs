@@ -5,8 +5,8 @@
 use crate::support::federation::users::{Master, User, befriend, in_chat, join};
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::{TestCluster, eventually, http};
-use tim_wire::complete::{TimRequest, event, op};
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME};
+use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::operation::REVOKE;
 use tim_wire::{Command, TimMessage, TimPresence};
 

@@ -9,7 +9,7 @@ use crate::support::people::OPEN;
 use crate::support::person::{Person, direct};
 use std::time::Duration;
 use tim_core::feature::FeatureLevel;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::business::{BLOCK_ROSTER, BLOCK_ROSTER_LIST, LEAVE_ROOM};
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Command, TimMessage};

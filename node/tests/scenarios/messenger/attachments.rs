@@ -15,8 +15,8 @@ use crate::support::{TestCluster, WAIT_TIMEOUT, eventually, http, operator, repl
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_proto::control::v1::RepartitionPhase;
-use tim_wire::complete::{TimAttachment, TimRequest, op};
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE};
+use tim_wire::extension::{TimAttachment, TimRequest, op};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, TimMessage};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -13,7 +13,7 @@ use crate::support::{TestCluster, eventually};
 use futures::future::join_all;
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimEvent, TimRequest, event, login, op};
+use tim_wire::extension::{TimEvent, TimRequest, event, login, op};
 use tim_wire::structs::business;
 use tokio::time::{Instant, timeout};
 

@@ -19,7 +19,7 @@ use tim_proto::control::v1::RepartitionPhase;
 use tim_store::erase;
 use tim_test_support::Proxy;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimConversation, TimRequest, op};
+use tim_wire::extension::{TimConversation, TimRequest, op};
 use tim_wire::structs::business;
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\n";

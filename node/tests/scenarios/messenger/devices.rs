@@ -11,7 +11,7 @@ use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, eventually, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::complete::{TimRequest, event, message, op};
+use tim_wire::extension::{TimRequest, event, message, op};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, Token};
 

@@ -14,7 +14,7 @@ use tim_app::{Config, ConversationId, Messenger, Status};
 use tim_core::id::{AccountId, Generation, NodeName};
 use tim_core::placement;
 use tim_core::view::{NodeInfo, View};
-use tim_wire::complete::{TimRequest, TimResponse, event, op};
+use tim_wire::extension::{TimRequest, TimResponse, event, op};
 use tim_wire::structs::business;
 use tim_wire::{Command, Encoding, ServerFrame, Tid, TimPresence, WireStruct as _, extension};
 use tokio::time::{Instant, timeout};

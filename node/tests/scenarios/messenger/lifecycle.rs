@@ -18,7 +18,7 @@ use tim_core::id::{AccountId, Seq};
 use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
 use tim_store::{Annotated, annotation, attachment, member_state};
-use tim_wire::complete::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
+use tim_wire::extension::{TimConversation, TimEvent, TimHistoryItem, TimRequest, event, message, op};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding};
 

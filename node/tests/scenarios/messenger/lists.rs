@@ -10,7 +10,7 @@ use crate::support::repartition::{await_control_group, split_request, start, unt
 use crate::support::{TestCluster, operator};
 use serde_json::{Value, json};
 use tim_proto::control::v1::RepartitionPhase;
-use tim_wire::complete::{TimConversation, TimRequest, TimResponse, contact, message, op};
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse, contact, message, op};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding, TimMessage};
 

@@ -10,7 +10,7 @@ use crate::support::raw::Raw;
 use crate::support::{TestCluster, eventually};
 use serde_json::Value;
 use tim_client::messenger::{Markers, Revision};
-use tim_wire::complete::{TimRequest, login, op};
+use tim_wire::extension::{TimRequest, login, op};
 use tim_wire::structs::business;
 use tim_wire::{Encoding, TimAuth};
 

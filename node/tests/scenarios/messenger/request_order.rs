@@ -14,8 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_core::id::RoomId;
 use tim_core::placement;
-use tim_wire::complete::{TimRequest, TimResponse, op};
-use tim_wire::extension;
+use tim_wire::extension::{self, TimRequest, TimResponse, op};
 use tim_wire::{Command, Encoding, ServerFrame, TimMessage, WireStruct as _};
 
 /// A room with one message.

@@ -11,9 +11,9 @@ use crate::support::person::{befriend, business_request, direct, room_change};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::message::{EVERYONE, MENTIONS, REACTION};
 use tim_wire::extension::room::{LEADERS, MEMBERS, MENTION_EVERYONE};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::business::{ADD_ROOM, BLOCK_ROSTER, KICK_ROOM, PULL_ROOM};
 use tim_wire::structs::operation::{NORMAL, STREAM};
 use tim_wire::{Command, Encoding, TimMessage, TimRoomBean};
@@ -210,8 +210,8 @@ async fn leaders_page_through_the_open_invitations() {
     for more in [true, false] {
         let page = manager.call(list.clone()).await;
         assert_eq!((page.more, page.token.is_some()), (Some(more), more));
-        for one in page.conversations.unwrap() {
-            found.insert((one.peer.unwrap(), one.invited_by.unwrap()));
+        for one in page.invitations.unwrap() {
+            found.insert((one.account, one.invited_by.unwrap()));
         }
         list.token = page.token;
     }
@@ -363,11 +363,12 @@ async fn room_restricts_mentioning_everyone_to_its_leaders() {
     assert_eq!(guest.echo_of(&mention(1, NORMAL)).await.mid, first, "a retry");
     manager.echo_of(&mention(5, NORMAL)).await;
 
-    let older_form = TimRequest {
+    let misplaced = TimRequest {
         extend: entry(MENTION_EVERYONE, MEMBERS),
         ..in_room(op::CONFIGURE_ROOM, &scene.room)
     };
-    manager.call(older_form).await;
+    assert_eq!(error(&mut manager, misplaced).await, Some(4104));
+    manager.call(configure(MEMBERS)).await;
     guest.echo_of(&mention(6, NORMAL)).await;
     let details = scene.it.get(0, &format!("/rooms/{}", scene.room)).await.1;
     assert_eq!(details["extend"], json!({"own": "1", MENTION_EVERYONE: MEMBERS}));

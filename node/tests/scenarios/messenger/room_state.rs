@@ -9,7 +9,7 @@ use crate::support::raw::Raw;
 use crate::support::repartition::{await_control_group, split_request, start, until_phase};
 use crate::support::{TestCluster, operator};
 use tim_proto::control::v1::RepartitionPhase;
-use tim_wire::complete::{TimRequest, login, message, op};
+use tim_wire::extension::{TimRequest, login, message, op};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Encoding, TimAuth};
 

@@ -9,7 +9,7 @@ use crate::support::people::to_room;
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::complete::{TimRequest, event, op};
+use tim_wire::extension::{TimRequest, event, op};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding};
 

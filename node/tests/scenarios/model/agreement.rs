@@ -7,7 +7,7 @@ use crate::model::reads::marker_of;
 use crate::support::datacenters::{EAST, WEST};
 use serde_json::json;
 use std::collections::BTreeSet;
-use tim_wire::complete::{TimConversation, TimResponse};
+use tim_wire::extension::{TimConversation, TimResponse};
 
 /// Each site sets its own field of every profile.
 const PROFILE_FIELDS: [(usize, &str); 2] = [(EAST, "nickname"), (WEST, "area")];

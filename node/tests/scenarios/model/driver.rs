@@ -14,11 +14,10 @@ use crate::support::raw::{self, Raw};
 use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use tim_wire::complete::{TimEvent, TimRequest, TimResponse, event, login};
-use tim_wire::extension;
 use tim_wire::extension::message::{
     ADDED_MENTIONS, ATTACHMENT, ENCRYPTED_PLACEHOLDER, KEY_EPOCH, MENTIONS, REACTION,
 };
+use tim_wire::extension::{self, TimEvent, TimRequest, TimResponse, event, login};
 use tim_wire::structs::{business, operation};
 use tim_wire::{
     Command, Encoding, ServerFrame, TimAck, TimAuth, TimMessage, TimMessageList, TimNodes, TimReq, WireStruct,
@@ -261,7 +260,6 @@ impl<'a> Driver<'a> {
                 if event.kind != event::REWIND {
                     return Some(self.signal_of(user, &event));
                 }
-                assert_eq!(event.mid, event.rewind_epoch, "the older form");
                 self.epochs.insert((user, device), event.rewind_epoch);
             }
             Some(Command::Ack) => match TimAck::decode_payload(payload, encoding).unwrap() {

@@ -17,7 +17,7 @@ use crate::support::federation::Federation;
 use crate::support::federation::users::{Master, befriend, join};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU16, Ordering};
-use tim_wire::complete::{TimConversation, TimRequest, TimResponse};
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::time::sleep;
 

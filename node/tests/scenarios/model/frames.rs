@@ -8,7 +8,7 @@ use crate::model::hook::CENSORED;
 use crate::model::state::Model;
 use crate::support::messenger::{in_room, request, with_peer};
 use std::collections::BTreeMap;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 use tim_wire::extension::message::{ADDED_MENTIONS, EDIT, EVERYONE, MENTIONS, REACTION, REPLY_TO};
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean};

@@ -7,7 +7,7 @@ use crate::model::driver::Driver;
 use crate::model::reads::marker_of;
 use crate::model::state::Listing;
 use crate::support::caches::SyncedList;
-use tim_wire::complete::{TimConversation, TimMention, TimResponse};
+use tim_wire::extension::{TimConversation, TimMention, TimResponse};
 
 /// Returns the device that syncs a user's list between steps. Each node has half of them.
 pub(crate) fn syncing_device(user: User) -> Device {

@@ -9,8 +9,8 @@ use crate::model::frames::needle;
 use crate::model::state::{Message, Room};
 use crate::support::http;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_wire::complete::{TimHistoryItem, TimResponse};
 use tim_wire::extension::message::{INCOMPLETE, REPLY_TO};
+use tim_wire::extension::{TimHistoryItem, TimResponse};
 use tim_wire::structs::node_kind;
 use tim_wire::{Encoding, TimMessage, WireStruct as _};
 

@@ -10,7 +10,7 @@ use crate::support::raw::{self, Raw, auth};
 use crate::support::{TestCluster, http, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::{Command, Encoding};
 use tokio::time::{Instant, timeout};
 

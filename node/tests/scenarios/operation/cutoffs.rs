@@ -22,7 +22,7 @@ use tim_proto::control::v1::RepartitionPhase;
 use tim_test_support::push::PushReceiver;
 use tim_test_support::{Proxy, free_port};
 use tim_wire::Encoding;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tokio::time::timeout;
 
 /// The limit for a duty's move, on virtual time.

@@ -10,7 +10,7 @@ use crate::support::{TestCluster, http};
 use serde_json::Value;
 use std::time::Duration;
 use tim_client::{Client, Credentials, Options};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::virtual_room;
 use tim_wire::{Command, TimReq};
 

@@ -24,7 +24,7 @@ use std::process::Command;
 use std::time::Duration;
 use tim_core::feature::{Feature, FeatureLevel};
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest};
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::{TimMessage, TimReq};
 use tokio::time::Instant;
 use traffic::Traffic;

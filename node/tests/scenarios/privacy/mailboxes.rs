@@ -15,10 +15,10 @@ use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_core::feature::FeatureLevel;
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::mailbox::{
     ENTRY_BYTES_MAX, TimMailbox, TimMailboxInfo, TimMailboxRequest, proof_message,
 };
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, Encoding};
 use tokio::time::Instant;
 use voprf::{EvaluationElement, Group as _, Proof, Ristretto255, VoprfClient};

@@ -17,7 +17,7 @@ use tim_core::placement;
 use tim_core::push::{Provider, Registration};
 use tim_store::{Database, push};
 use tim_test_support::push::{Push, PushReceiver};
-use tim_wire::complete::{TimRequest, message, op};
+use tim_wire::extension::{TimRequest, message, op};
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, TimMessage};
 

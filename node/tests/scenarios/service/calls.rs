@@ -2,7 +2,7 @@
 
 use super::{start_with, user};
 use serde_json::{Value, json};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Encoding, WireStruct as _};
 
 #[tim_macros::scenario]

@@ -15,7 +15,7 @@ use tim_core::conversation::RoomOperation;
 use tim_core::id::RoomId;
 use tim_node_service::messenger::Chat;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::operation::NORMAL;
 use tokio::time::sleep;
 

@@ -11,7 +11,7 @@ use tim_node_runtime::databases::BotWebhooks;
 use tim_node_service::accounts::deletion;
 use tim_node_service::{Command, Error, Principal, Service};
 use tim_wire::TimUserBean;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tokio::time::sleep;
 
 async fn statements(service: &Service, work: impl Future) -> u64 {

@@ -8,8 +8,8 @@ use tim_core::inbox::MAX_UNREAD;
 use tim_node_service::messenger::Chat;
 use tim_node_service::{Error, tim};
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::message::{ADDED_MENTIONS, EDIT, MENTIONS};
+use tim_wire::extension::{TimRequest, op};
 
 pub(super) fn mentioning(chat: &Chat, list: &str) -> TimMessage {
     TimMessage {

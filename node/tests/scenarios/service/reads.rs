@@ -13,7 +13,7 @@ use tim_core::tenant::Tenant;
 use tim_node_service::messenger::Chat;
 use tim_node_service::{Principal, Service};
 use tim_wire::TimMessage;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::structs::operation::NORMAL;
 
 /// The messages that a request leaves out.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tim_core::feature::FeatureLevel;
 use tim_test_support::push::PushReceiver;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::frame::client_frame;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, Token, WireStruct as _};

@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tim_federation::{
     Address, ClusterId, Ed25519, Ed25519Key, HostRecord, JoinProof, Network, Record as _, Signer as _,
 };
-use tim_wire::complete::{TimNetwork, TimRequest, hosting, op};
 use tim_wire::extension::message::{ENCRYPTED_PLACEHOLDER, KEY_EPOCH};
+use tim_wire::extension::{TimNetwork, TimRequest, hosting, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{

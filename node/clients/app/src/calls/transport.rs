@@ -5,16 +5,15 @@ use std::sync::Arc;
 use tim_client::encryption::{Content, Kind, Protection as ClientProtection};
 use tim_client::messenger::Chat;
 use tim_client::wire::TimMessage;
-use tim_client::wire::complete::{TimIce, TimRequest, message as keys, op};
+use tim_client::wire::extension::{TimIce, TimRequest, message as keys, op};
 use tim_client::wire::structs::operation::NORMAL;
 use tokio::sync::{Mutex, broadcast};
 
 use super::signal::Signal;
-use crate::complete::Item;
 use crate::connection::Link;
 use crate::state::State;
 use crate::timeline_state::{Input, Message};
-use crate::{ConversationId, Error, Protection, Result};
+use crate::{ConversationId, Error, Item, Protection, Result};
 
 const RECEIVED_MAX: usize = 256;
 
@@ -83,7 +82,7 @@ impl Link {
             op: op::ICE_SERVERS.to_owned(),
             ..TimRequest::default()
         };
-        let ice = self.client().call_complete(request).await?.ice;
+        let ice = self.client().call(request).await?.ice;
         ice.ok_or_else(|| Error::invalid("the server's list of TURN servers is missing or malformed"))
     }
 

@@ -13,10 +13,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::{ENCODING, Link};
-use crate::complete::Item;
 use crate::state::State;
 use crate::timeline_state::{END, Input, Message, Messages as _};
-use crate::{ConversationId, Error, ItemState, Result, convert};
+use crate::{ConversationId, Error, Item, ItemState, Result, convert};
 
 /// The most events that share a transaction.
 const BATCH_MAX: usize = 256;
@@ -265,7 +264,7 @@ fn apply_notice(state: &mut State, notice: &TimMessage) -> Result<()> {
     match notice.bn_type.filter(|_| item.sender != state.account.id) {
         Some(business::ADD_ROSTER) => state
             .events
-            .push(crate::complete::Event::FriendRequest { account: item.sender }),
+            .push(crate::Event::FriendRequest { account: item.sender }),
         Some(business::ADD_ROOM) => {
             item.join_request = notice.room_node().map(str::to_owned);
             add_system_message(state, item)?;

@@ -1,14 +1,13 @@
 //! Compares the shown messages with the server's history.
 
 use tim_client::wire::ErrorCode;
-use tim_client::wire::complete::{TimRequest, op};
+use tim_client::wire::extension::{TimRequest, op};
 use tokio::sync::OwnedMutexGuard;
 
 use super::Link;
-use crate::complete::Item;
 use crate::state::State;
 use crate::timeline_state::{END, Input, Messages as _, Page};
-use crate::{ConversationId, Error, Result, convert, media};
+use crate::{ConversationId, Error, Item, Result, convert, media};
 
 pub(super) const PAGE_SIZE: u32 = 100;
 /// Larger rooms send no `read` events, and their receipts take several pages.
@@ -189,11 +188,7 @@ impl Link {
                     limit: Some(SMALL_ROOM_MEMBERS_MAX.cast_signed()),
                     ..TimRequest::default()
                 };
-                self.client()
-                    .call_complete(request)
-                    .await?
-                    .receipts
-                    .unwrap_or_default()
+                self.client().call(request).await?.receipts.unwrap_or_default()
             }
             _ => self.client().receipts(&id.chat()?).await?,
         };

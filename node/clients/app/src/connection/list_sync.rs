@@ -7,7 +7,7 @@ use std::time::Duration;
 use tim_client::RequestError;
 use tim_client::messenger::{Chat, Markers, Revision};
 use tim_client::wire::ErrorCode;
-use tim_client::wire::complete::{TimConversation, TimRequest, TimResponse, op};
+use tim_client::wire::extension::{TimConversation, TimRequest, TimResponse, op};
 use tokio::time::{sleep, timeout};
 
 use super::Link;
@@ -98,7 +98,7 @@ impl Link {
                 short_token: Some(true),
                 ..TimRequest::default()
             };
-            match self.client().call_complete(request).await.map_err(Error::from) {
+            match self.client().call(request).await.map_err(Error::from) {
                 Err(error) if name.is_some() && error.is_rejection(&[ErrorCode::Parameters]) => name = None,
                 page => break page?,
             }
@@ -205,7 +205,7 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
         }
     }
     for entry in page.conversations.iter().flatten() {
-        if let Some(chat) = Chat::of_complete(entry) {
+        if let Some(chat) = Chat::of_item(entry) {
             apply_entry(state, &chat.into(), entry)?;
         }
     }
@@ -231,7 +231,7 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
 fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) -> Result<()> {
     // The page may predate a delivery, whose prediction it then replaces.
     state.is_list_stale |= state.delivered_since_sync.contains(id);
-    let markers = Markers::of_complete(entry);
+    let markers = Markers::of(entry);
     let mut old = state.edit(id)?.listed.take().unwrap_or_default();
     let is_outdated = match markers.revision {
         Revision::Known(revision) => old.revision.replace(revision.clone()) != Some(revision),
@@ -272,7 +272,7 @@ mod tests {
     use tim_client::wire::TimMessage;
 
     use super::*;
-    use crate::complete::Item;
+    use crate::Item;
     use crate::timeline_state::Message;
 
     #[test]

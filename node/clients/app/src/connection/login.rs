@@ -165,7 +165,7 @@ impl Core {
 }
 
 /// Returns the options that all logins of a messenger share.
-pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> Result<MessengerOptions> {
+pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> MessengerOptions {
     let mut messenger = MessengerOptions::default()
         .local_store()
         .batched_reads()
@@ -173,18 +173,14 @@ pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> Resul
     if options.gaps {
         messenger = messenger.gaps();
     }
-    match (options.address.as_ref().map(AddressLogin::new), &options.standby) {
-        (None, None) => Ok(messenger),
-        (None, Some(_)) => Err(Error::invalid("only an address has a standby; set address too")),
-        (Some(login), None) => {
-            let trust = server::trust(config).ok().flatten();
-            Ok(messenger.address(trust.into_iter().fold(login, AddressLogin::trusting_partner)))
+    if let Some(address) = &options.address {
+        let mut login = AddressLogin::new(address);
+        if let Ok(Some(trust)) = server::trust(config) {
+            login = login.trusting_partner(trust);
         }
-        (Some(login), Some(standby)) => {
-            let owner = Credentials::password(&standby.name, &standby.password, &config.domain);
-            Ok(messenger.address(login.standby(server::at(&standby.server, config)?, owner)))
-        }
+        messenger = messenger.address(login);
     }
+    messenger
 }
 
 fn log_in(state: &mut State, account: String, epoch: i64) -> Result<()> {

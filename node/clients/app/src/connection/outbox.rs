@@ -10,11 +10,10 @@ use tim_client::wire::{ErrorCode, TimMessage};
 
 use super::Link;
 use super::history::PAGE_SIZE;
-use crate::complete::Item;
 use crate::sending::{self, mentions};
 use crate::state::State;
 use crate::timeline_state::{Action, Attempt, Input, Message, Unsent, reaction_of};
-use crate::{ConversationId, Error, ItemState, Protection, Result, convert};
+use crate::{ConversationId, Error, Item, ItemState, Protection, Result, convert};
 
 /// How far back history is searched for a message that cannot be resent unchanged.
 const SEARCHED_PAGES_MAX: usize = 20;

@@ -7,10 +7,9 @@ use tim_client::wire::TimUserBean;
 use tim_client::wire::extension::profile::{DEACTIVATED, HANDLE};
 
 use super::{Link, retry};
-use crate::complete::Profile;
 use crate::state::State;
 use crate::store::Kind;
-use crate::{ConversationId, Result, convert};
+use crate::{ConversationId, Profile, Result, convert};
 
 const PROFILES_PER_REQUEST: usize = 100;
 

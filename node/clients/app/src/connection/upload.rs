@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use tim_client::wire::complete::TimAttachment;
+use tim_client::wire::extension::TimAttachment;
 use tokio::sync::watch;
 
 use super::Link;

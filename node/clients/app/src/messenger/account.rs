@@ -45,6 +45,13 @@ pub struct ServerInfo {
     pub vapid_key: Option<String>,
 }
 
+impl Messenger {
+    /// Calls [`Self::logout_within`] with 5 s, which is also the default in the bindings.
+    pub async fn logout(&self, discard_unsent: bool) -> Result<Logout> {
+        self.logout_within(discard_unsent, 5000).await
+    }
+}
+
 /// These calls need a connection, except for the logout.
 #[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
@@ -59,7 +66,7 @@ impl Messenger {
         feature = "uniffi",
         uniffi::method(name = "logout", default(timeout_millis = 5000))
     )]
-    pub async fn logout_complete(&self, discard_unsent: bool, timeout_millis: u32) -> Result<Logout> {
+    pub async fn logout_within(&self, discard_unsent: bool, timeout_millis: u32) -> Result<Logout> {
         let limit = Duration::from_millis(timeout_millis.into());
         if !*self.is_closed.borrow() {
             return self.log_out(discard_unsent, limit).await;

@@ -6,11 +6,10 @@ use tim_client::wire::{ErrorCode, TimUserBean};
 use tim_client::{Client, Event, SendError};
 
 use super::Messenger;
-use crate::complete::Profile;
 use crate::connection::presence::STATUS_BYTES_MAX;
 use crate::state::State;
 use crate::store::Kind;
-use crate::{ConversationId, Error, Result};
+use crate::{ConversationId, Error, Profile, Result};
 
 /// The fields of the own profile to replace. A profile has at most 64 KiB, and every account can read it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,7 +37,6 @@ pub struct ProfileChange {
 }
 
 /// These calls need a connection, except for `profiles` and `set_presence`.
-#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Returns the ID of the account with exactly this login name.
@@ -47,8 +45,7 @@ impl Messenger {
     }
 
     /// Returns accounts' profiles: the current ones, or without a connection those that were fetched before.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "profiles"))]
-    pub async fn profiles_complete(&self, accounts: Vec<String>) -> Result<Vec<Profile>> {
+    pub async fn profiles(&self, accounts: Vec<String>) -> Result<Vec<Profile>> {
         if let Ok(link) = self.core.link() {
             match link.load_profiles(&accounts).await {
                 Err(Error::Unavailable { .. }) => {}

@@ -6,11 +6,10 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Mutex, broadcast};
 
 use super::Messenger;
-use crate::complete::{Event, Item};
 use crate::state::State;
 use crate::state::events::EventRow;
 use crate::timeline_state::Messages as _;
-use crate::{ConversationId, Error, ItemState, Result, media};
+use crate::{ConversationId, Error, Event, Item, ItemState, Result, media};
 
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -26,12 +25,10 @@ pub struct StoredEvent {
 }
 
 /// The waits are cancel safe.
-#[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl Messenger {
     /// Waits for the next event since the messenger was opened. A crash loses the waiting ones.
-    #[cfg_attr(feature = "uniffi", uniffi::method(name = "next_event"))]
-    pub async fn next_event_complete(&self) -> Result<Event> {
+    pub async fn next_event(&self) -> Result<Event> {
         Ok(self.receive(&self.events).await?.unwrap_or(Event::Overflow))
     }
 

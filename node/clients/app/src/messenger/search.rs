@@ -4,13 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use memchr::memmem::Finder;
-use tim_client::wire::complete::Needle;
+use tim_client::wire::extension::Needle;
 
 use super::Messenger;
-use crate::complete::Item;
 use crate::state::State;
 use crate::timeline_state::Messages as _;
-use crate::{ConversationId, Error, Result, media};
+use crate::{ConversationId, Error, Item, Result, media};
 
 const TEXT_BYTES_MAX: usize = 256;
 const LIMIT_MAX: u32 = 1000;

@@ -216,16 +216,12 @@ impl Messenger {
         let SignedOn {
             account,
             credential,
-            token,
             logout_hint,
             expires_at_millis,
             ..
         } = signed_on;
         if self.account().await?.is_some_and(|own| own != account) {
             return Err(Error::invalid(login::OTHER_ACCOUNT));
-        }
-        if let Some(token) = token {
-            return self.login_with_token(token).await;
         }
         let stored = credential.clone();
         let store = move |State { account, .. }: &mut State| {

@@ -3,9 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::State;
-use crate::complete::Event;
 use crate::store::{Kind, Scope};
-use crate::{ConversationId, Result};
+use crate::{ConversationId, Event, Result};
 
 pub(crate) const STORED_EVENTS_MAX: i64 = 10_000;
 

@@ -7,10 +7,9 @@ use tokio::sync::{Mutex, Notify, broadcast, watch};
 
 use super::State;
 use crate::calls::CallInbox;
-use crate::complete::Event;
 use crate::store::{Kind, Scope};
 use crate::timeline_state::Input;
-use crate::{ConversationId, Error, Result};
+use crate::{ConversationId, Error, Event, Result};
 
 const EVENTS_MAX: usize = 1024;
 

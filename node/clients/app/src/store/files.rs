@@ -18,8 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::spawn_blocking;
 
 use super::{Kind, Scope, Store, parse, private_file};
-use crate::complete::Item;
-use crate::{Attachment, Error, Result};
+use crate::{Attachment, Error, Item, Result};
 
 pub(crate) const BUFFER_BYTES: usize = 256 << 10;
 const CACHED_FILES_MAX: usize = 1000;

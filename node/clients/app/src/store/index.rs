@@ -6,11 +6,10 @@ use std::ops::RangeInclusive;
 
 use memchr::memmem::Finder;
 use rusqlite::params;
-use tim_client::wire::complete::Needle;
+use tim_client::wire::extension::Needle;
 
 use super::{Kind, Scope, Store, parse};
-use crate::complete::Item;
-use crate::{Error, Result};
+use crate::{Error, Item, Result};
 
 /// A larger row is split. Each stored message rewrites one row, and a search decrypts all.
 const ROW_BYTES_MAX: usize = 8 << 10;

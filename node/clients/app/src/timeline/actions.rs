@@ -4,17 +4,16 @@ use std::path::Path;
 
 use tim_client::encryption::Protection as ClientProtection;
 use tim_client::messenger::Chat;
-use tim_client::wire::complete::TimHistoryItem;
+use tim_client::wire::extension::TimHistoryItem;
 use tokio::fs::File;
 use tokio::io::AsyncWriteExt as _;
 
 use super::Timeline;
-use crate::complete::Item;
 use crate::connection::Link;
 use crate::state::State;
 use crate::store::files::{self, NewFile, Partial};
 use crate::timeline_state::{Input, Message, Messages as _};
-use crate::{ConversationId, Error, Result, convert};
+use crate::{ConversationId, Error, Item, Result, convert};
 
 /// These calls need a connection, except for the download of a cached file.
 #[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use super::{PAGE_SIZE, Timeline, WINDOW_MAX};
-use crate::complete::Item;
 use crate::connection::Link;
 use crate::state::{Span, State};
 use crate::store::StoredMessages;
 use crate::timeline_state::{END, Messages as _};
-use crate::{ConversationId, Result, media};
+use crate::{ConversationId, Item, Result, media};
 
 /// With a connection, these calls wait until the messages are fetched. Without one, they use the stored
 /// messages.

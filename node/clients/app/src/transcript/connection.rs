@@ -11,7 +11,6 @@ use crate::{Item, Protection, convert, sending};
 
 /// A login that the program has made. Cheap to clone.
 #[derive(Clone)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Connection {
     /// The client.
     pub client: Client,
@@ -21,7 +20,6 @@ pub struct Connection {
 
 /// What the program knows about a line.
 #[derive(Debug, Clone, Copy)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct SendOptions {
     /// Its direct conversation is encrypted. Otherwise a line that must be encrypted first enables that.
     pub is_encryption_enabled: bool,
@@ -32,7 +30,6 @@ pub struct SendOptions {
 
 /// A line that the server has stored.
 #[derive(Debug, Clone)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Stored {
     /// The message, with a send hook's replacement.
     pub item: Item,
@@ -72,16 +69,14 @@ impl Connection {
                 } else {
                     encryption.send(&chat, content).await?
                 };
-                let item = sending::stored(&unsent, outcome.sent, Protection::Verified).into();
+                let item = sending::stored(&unsent, outcome.sent, Protection::Verified);
                 let excluded = outcome.excluded;
                 return Ok(Stored { item, excluded });
             }
         } else if unsent.must_encrypt {
             return Err(Error::Keys(e2ee::Error::NotReady(Status::NotSetUp)));
         }
-        let item = sending::send_plain(&self.client, &chat, &unsent, None)
-            .await?
-            .into();
+        let item = sending::send_plain(&self.client, &chat, &unsent, None).await?;
         let excluded = Vec::new();
         Ok(Stored { item, excluded })
     }
@@ -97,7 +92,7 @@ impl Connection {
             (None, Chat::Room(room)) => self.client.room_history(room, None, count).await?,
             (None, Chat::Peer(account)) => self.client.history(account, None, count).await?,
         };
-        Ok(messages.iter().rev().map(convert::item).map(Item::from).collect())
+        Ok(messages.iter().rev().map(convert::item).collect())
     }
 
     /// Returns a message, unless it is erased or hidden from this account.
@@ -106,6 +101,6 @@ impl Connection {
             Some(encryption) => encryption.fetch_message(chat, mid).await?,
             None => self.client.fetch_message(chat, mid).await?,
         };
-        Ok(entry.map(|entry| convert::item(&entry.message).into()))
+        Ok(entry.map(|entry| convert::item(&entry.message)))
     }
 }

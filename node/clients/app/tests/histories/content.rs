@@ -3,8 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use tim_app::complete::{Item, Outgoing, TimelineSnapshot};
-use tim_app::{Error, ItemState, Protection, Thumbnail, Timeline};
+use tim_app::{Error, Item, ItemState, Outgoing, Protection, Thumbnail, Timeline, TimelineSnapshot};
 
 use super::World;
 use super::device::{Device, becomes, listed};
@@ -13,7 +12,7 @@ use super::network::Network;
 const PNG: &[u8] = b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\0\x03\0\0\0\x02";
 
 async fn shown(timeline: &Timeline, fits: impl Fn(&TimelineSnapshot) -> bool) -> TimelineSnapshot {
-    becomes(async || timeline.snapshot_complete().await, fits).await
+    becomes(async || timeline.snapshot().await, fits).await
 }
 
 pub(super) async fn stored(timeline: &Timeline, text: &str) -> Item {
@@ -34,7 +33,7 @@ pub(super) async fn media_pins_and_forwarding(world: &World) {
         let media = (Some(4200), Some(Thumbnail::new(PNG.into(), "image/png")));
         message.file = Some(file);
         (message.voice_millis, message.thumbnail) = media.clone();
-        writer.send_complete(message).await.unwrap();
+        writer.send(message).await.unwrap();
         let item = stored(reader, "listen").await;
         assert_eq!(item.extend["media.voice_millis"], "4200");
         let mid = item.mid.unwrap();
@@ -93,7 +92,7 @@ async fn upload_progress(world: &World) {
     .await;
     let own = slow.messenger.timeline(alice.views[0].id.clone()).await.unwrap();
     message.file = Some(world.file());
-    own.send_complete(message).await.unwrap();
+    own.send(message).await.unwrap();
     shown(&own, |screen| {
         screen.items.iter().any(|item| item.upload_percent == Some(100))
     })
@@ -109,7 +108,7 @@ pub(super) async fn jump_to_a_message(world: &World) {
     for number in 0..30 {
         alice.views[0]
             .timeline
-            .send_complete(Outgoing::text(number.to_string()))
+            .send(Outgoing::text(number.to_string()))
             .await
             .unwrap();
     }
@@ -132,7 +131,7 @@ pub(super) async fn jump_to_a_message(world: &World) {
     assert_eq!(timeline.look_up(newest + 1).await, Ok(None));
     for is_online in [true, false] {
         timeline.show_around(first).await.unwrap();
-        let screen = timeline.snapshot_complete().await.unwrap();
+        let screen = timeline.snapshot().await.unwrap();
         let end = screen.items.last().unwrap().text.as_deref();
         assert_eq!((end, screen.details.has_newer), (Some("25"), true), "{is_online}");
         assert_eq!(timeline.load_newer().await, Ok(false));
@@ -156,7 +155,7 @@ pub(super) async fn mentions_and_the_unread_mark(world: &World) {
             })
             .await;
         };
-        writer.send_complete(Outgoing::text(text)).await.unwrap();
+        writer.send(Outgoing::text(text)).await.unwrap();
         let mid = stored(reader, text).await.mid.unwrap();
         reader.mark_read().await.unwrap();
         let mentions = vec![bob.account.clone()];

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tim_app::complete::Outgoing;
-use tim_app::{Config, Contact, ConversationId, Hosting, JoinMode, Messenger, Options, Protection, Standby};
+use tim_app::{Config, Contact, ConversationId, Hosting, JoinMode, Messenger, Options, Outgoing, Protection};
 
 use super::content::stored;
 use super::device::{Device, PASSWORD, becomes, listed};
@@ -33,7 +32,7 @@ pub(crate) async fn failover(port: u16, kill: impl FnOnce()) {
     kill();
     let messenger = open().await;
     let timeline = messenger.timeline(alice.direct()).await.unwrap();
-    timeline.send_complete(Outgoing::text("elsewhere")).await.unwrap();
+    timeline.send(Outgoing::text("elsewhere")).await.unwrap();
     stored(&timeline, "elsewhere").await;
 }
 
@@ -58,7 +57,8 @@ async fn register(directory: &TempDir, name: &str, port: u16) -> Arc<Messenger> 
 pub(crate) async fn addresses(ports: [u16; 2]) {
     let directory = TempDir::new().unwrap();
     let mut users = Vec::new();
-    for (port, other_port) in [(ports[0], ports[1]), (ports[1], ports[0])] {
+    let mut settings = Vec::new();
+    for port in ports {
         let owner = register(&directory, "alice", port).await;
         let key = tim_app::generate_recovery_key();
         let joined = owner
@@ -68,19 +68,16 @@ pub(crate) async fn addresses(ports: [u16; 2]) {
         assert_eq!(owner.network().await.unwrap().address, joined.address);
         // An account has one session, which its address needs for a login.
         owner.suspend().await;
-        let mut standby = Standby::default();
-        standby.server = format!("ws://127.0.0.1:{other_port}");
-        standby.name = "spare".into();
-        standby.password = PASSWORD.into();
         let mut options = Options::default();
         options.address.clone_from(&joined.display_address);
-        options.standby = Some(standby);
-        let messenger = Messenger::open_with(config(&directory, "address", port), options)
+        let config = config(&directory, "address", port);
+        let messenger = Messenger::open_with(config.clone(), options.clone())
             .await
             .unwrap();
         messenger.login("alice".into(), PASSWORD.into()).await.unwrap();
         messenger.set_up_encryption(key.clone()).await.unwrap();
         users.push((messenger, joined, owner, key));
+        settings.push((config, options));
     }
     let mut timelines = Vec::new();
     for (index, contact) in [Contact::Incoming, Contact::Friend].into_iter().enumerate() {
@@ -95,15 +92,15 @@ pub(crate) async fn addresses(ports: [u16; 2]) {
         let account = found.display_address.unwrap();
         timelines.push(own.timeline(ConversationId::Direct { account }).await.unwrap());
     }
-    timelines[0].send_complete(Outgoing::text("far")).await.unwrap();
+    timelines[0].send(Outgoing::text("far")).await.unwrap();
     assert_eq!(
         stored(&timelines[1], "far").await.protection,
         Protection::Verified
     );
 
-    // The first address moves to its standby, where its messenger resumes.
+    // The first address moves to the other cluster, where its store stays in use.
     let (messenger, joined, owner, key) = &users[0];
-    messenger.suspend().await;
+    messenger.close().await;
     owner.resume().await;
     let spare = register(&directory, "spare", ports[1]).await;
     spare
@@ -120,7 +117,13 @@ pub(crate) async fn addresses(ports: [u16; 2]) {
     becomes(async || owner.network().await, |network| network.state.is_none()).await;
     owner.close().await;
     spare.close().await;
-    messenger.resume().await;
-    timelines[0].send_complete(Outgoing::text("moved")).await.unwrap();
+    let (mut config, options) = settings.remove(0);
+    config.server = format!("ws://127.0.0.1:{}", ports[1]);
+    let moved = Messenger::open_with(config, options).await.unwrap();
+    moved.login("spare".into(), PASSWORD.into()).await.unwrap();
+    let account = users[1].1.address.clone().unwrap();
+    let timeline = moved.timeline(ConversationId::Direct { account }).await.unwrap();
+    stored(&timeline, "far").await;
+    timeline.send(Outgoing::text("moved")).await.unwrap();
     stored(&timelines[1], "moved").await;
 }

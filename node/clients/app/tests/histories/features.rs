@@ -236,7 +236,7 @@ async fn presence(world: &World) {
     let view = &bob.views[0];
     view.timeline.send(Outgoing::text("queued")).await.unwrap();
     bob.network.set(Mode::Stalled);
-    let logout = Box::pin(bob.messenger.logout_complete(true, u32::MAX));
+    let logout = Box::pin(bob.messenger.logout_within(true, u32::MAX));
     tokio::time::timeout(Duration::from_millis(100), logout)
         .await
         .unwrap_err();

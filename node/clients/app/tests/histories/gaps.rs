@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use tim_app::complete::Event;
-use tim_app::{ItemState, Messenger, Options, Outgoing};
+use tim_app::{Event, ItemState, Messenger, Options, Outgoing};
 use tokio::time::timeout;
 
 use super::World;
@@ -36,7 +35,7 @@ pub(crate) async fn long_backlog(ports: &[u16]) {
     options.gaps = true;
     bob.messenger = Messenger::open_with(bob.config.clone(), options).await.unwrap();
     let mut delivered = 0;
-    while let Ok(event) = timeout(Duration::from_secs(5), bob.messenger.next_event_complete()).await {
+    while let Ok(event) = timeout(Duration::from_secs(5), bob.messenger.next_event()).await {
         delivered += usize::from(matches!(event.unwrap(), Event::Message { .. }));
     }
     assert_eq!(delivered, 19);

@@ -1,8 +1,8 @@
 //! Rooms, profiles, presence and the account.
 
-use tim_app::complete::Outgoing;
 use tim_app::{
-    ConversationId, EncryptionStatus, Error, Messenger, Options, ProfileChange, Report, RoomChange, Trust,
+    ConversationId, EncryptionStatus, Error, Messenger, Options, Outgoing, ProfileChange, Report, RoomChange,
+    Trust,
 };
 
 use super::World;
@@ -31,7 +31,7 @@ pub(super) async fn rooms(world: &World) {
     assert_eq!(alice.invitations(room()).await, Ok(Vec::new()));
 
     let own = alice.timeline(id.clone()).await.unwrap();
-    own.send_complete(Outgoing::text("spam")).await.unwrap();
+    own.send(Outgoing::text("spam")).await.unwrap();
     let mid = stored(&own, "spam").await.mid.unwrap();
     let mut report = Report::default();
     report.mid = Some(mid);
@@ -95,7 +95,7 @@ pub(super) async fn profiles_and_presence(world: &mut World) {
     change.extend = Some([("job".into(), "cook".into())].into());
     bob.messenger.update_profile(change).await.unwrap();
     let friends = alice.friends().await.unwrap();
-    let profile = alice.profiles_complete(friends).await.unwrap().remove(0);
+    let profile = alice.profiles(friends).await.unwrap().remove(0);
     assert_eq!((&*profile.avatar, &*profile.extend["job"]), ("data:,", "cook"));
     bob.messenger.suspend().await;
     listed(alice, |entry| {

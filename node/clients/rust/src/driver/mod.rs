@@ -2,14 +2,13 @@
 
 mod serve;
 
-use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tim_wire::complete::TimResponse;
+use tim_wire::extension::TimResponse;
 use tim_wire::{TimAck, TimMessage, TimReq};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -70,12 +69,8 @@ pub(crate) async fn start(
     events: mpsc::Sender<Event>,
     connected: Arc<AtomicUsize>,
 ) -> Result<(String, watch::Receiver<i64>), ConnectError> {
-    let mut errors = BTreeMap::<usize, ConnectError>::new();
+    let mut last_error = ConnectError::NoAddress;
     for address in 0..options.server.addresses.len() {
-        let host = login.host_of(address);
-        if errors.get(&host).is_some_and(|error| !error.may_heal()) {
-            continue;
-        }
         match login.open(&options, address).await {
             Ok((address, socket, LoggedIn { node, rewind_epoch })) => {
                 connected.store(address, Ordering::Relaxed);
@@ -85,14 +80,11 @@ pub(crate) async fn start(
                 tokio::spawn(driver.run(socket));
                 return Ok((node, rewind_epochs));
             }
-            Err(error) => {
-                errors.insert(host, error);
-            }
+            Err(error) if error.may_heal() => last_error = error,
+            Err(error) => return Err(error),
         }
     }
-    // As in a reconnect, a refusal is final only if every host refuses.
-    let error = errors.into_values().max_by_key(ConnectError::may_heal);
-    Err(error.unwrap_or(ConnectError::NoAddress))
+    Err(last_error)
 }
 
 struct Driver {
@@ -159,13 +151,7 @@ impl Driver {
     async fn find_another(&mut self, ended: Ended) -> Result<Socket, CloseReason> {
         let (reason, draining) = match ended {
             Ended::ByApplication => return Err(CloseReason::ByApplication),
-            Ended::ForcedLogout => {
-                if !self.login.has_moved(&self.options, self.address).await {
-                    return Err(CloseReason::ForcedLogout);
-                }
-                self.session.output.forced_logout = false;
-                ("the cluster no longer hosts the address".to_owned(), true)
-            }
+            Ended::ForcedLogout => return Err(CloseReason::ForcedLogout),
             Ended::ForHome(opened) => {
                 let attempt = Attempt {
                     number: 1,
@@ -188,24 +174,14 @@ impl Driver {
             .after_quick_breaks(self.quick_breaks.saturating_sub(1));
         let mut reason = reason;
         let mut refusals = 0;
-        let mut refused = vec![false; self.login.host_count()];
         while let Some(mut attempt) = backoff.next(rand::random()) {
-            let host = self.login.host_of(attempt.address);
-            if refused[host] {
-                continue;
-            }
             let requested = after_refusal(&reason, &mut refusals, rand::random());
             attempt.wait = attempt.wait.max(requested.unwrap_or_default());
             self.tell_reconnecting(&attempt, &reason);
             match self.attempt(attempt).await? {
                 Ok(opened) => return Ok(self.adopt(opened)),
-                Err(error) => {
-                    refused[host] = !error.may_heal();
-                    reason = error.to_string();
-                }
-            }
-            if !refused.contains(&false) {
-                break;
+                Err(error) if error.may_heal() => reason = error.to_string(),
+                Err(error) => return Err(CloseReason::Lost(error.to_string())),
             }
         }
         Err(CloseReason::Lost(reason))

@@ -1,6 +1,6 @@
 //! Continues a room across clusters without its founder.
 
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 use super::{Access, Encryption, Error};
 use crate::messenger::Chat;
@@ -46,7 +46,7 @@ impl Encryption {
             room: Some(earlier.to_owned()),
             ..TimRequest::default()
         };
-        let response = self.client().call_complete(request).await?;
+        let response = self.client().call(request).await?;
         let room = response.room.ok_or(tim_e2ee::Error::InvalidResponse)?;
         let former = response.removed.unwrap_or_default();
         let mut admitted = Vec::new();

@@ -4,7 +4,7 @@ use std::io;
 
 use tim_e2ee::{Attachment, FileDecryptor, FileEncryptor};
 use tim_wire::TimMessage;
-use tim_wire::complete::TimAttachment;
+use tim_wire::extension::TimAttachment;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::{Encryption, Error, message};

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use tim_e2ee::private::MailboxHost;
 use tim_e2ee::{Host, HostError};
-use tim_wire::complete::{TimRequest, TimResponse};
+use tim_wire::extension::{TimRequest, TimResponse};
 use tim_wire::{Encoding, WireStruct as _};
 use tokio::sync::Mutex;
 
@@ -64,7 +64,7 @@ pub(super) async fn call(
 ) -> Result<TimResponse, RequestError> {
     requests.fetch_add(1, Ordering::Relaxed);
     loop {
-        let error = match client.call_complete(request.clone()).await {
+        let error = match client.call(request.clone()).await {
             Ok(response) => return Ok(response),
             Err(error) => error,
         };
@@ -139,7 +139,7 @@ impl Host for ClientHost {
 impl Host for Fetcher {
     async fn call(&self, request: String) -> Result<String, HostError> {
         let request = TimRequest::decode_payload(&request.into(), Encoding::Json)?;
-        match self.call_complete(request).await {
+        match self.call(request).await {
             Ok(response) => to_json(Ok(response)),
             Err(AccountError::Refused(rejection)) => to_json(Err(RequestError::Rejected(rejection))),
             Err(error) => Err(error.into()),

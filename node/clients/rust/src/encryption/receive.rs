@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tim_e2ee::{Decrypted, Device, Host, Incoming, Kind, State};
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimHistoryItem, TimReaction, TimRequest, TimResponse};
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, TimResponse};
 
 use super::twins::{self, Named, ReadMids};
 use super::{Encryption, Error, host, message};

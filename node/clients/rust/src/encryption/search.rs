@@ -1,6 +1,6 @@
 //! Searches plain conversations on the server, and encrypted ones on this device.
 
-use tim_wire::complete::{TimHistoryItem, TimRequest, TimResponse, op};
+use tim_wire::extension::{TimHistoryItem, TimRequest, TimResponse, op};
 
 use super::{Encryption, Error, Protection};
 use crate::Advice;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tim_e2ee::network::StandbyLogin;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -57,7 +57,7 @@ async fn run(shared: Weak<Shared>, mut logins: watch::Receiver<bool>, changes: A
         drop(encryption);
         let pause = match result {
             Err(Error::Request(RequestError::Closed) | Error::Send(SendError::Closed)) => return,
-            // The server is older than partners.
+            // A quick retry would be refused too.
             Err(error)
                 if error
                     .rejection()
@@ -104,7 +104,7 @@ impl Encryption {
             op: op::STANDBY_CREDENTIAL.to_owned(),
             ..TimRequest::default()
         };
-        let response = client.call_complete(request).await?;
+        let response = client.call(request).await?;
         // Only the first host may name the standby.
         if logins.has_changed().unwrap_or(true) {
             return Err(RequestError::Disconnected.into());

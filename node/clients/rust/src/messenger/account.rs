@@ -1,7 +1,7 @@
 //! Account lookup, device credentials, push registration and account deletion.
 
 use tim_wire::ErrorCode;
-use tim_wire::complete::{TimPush, TimRequest, op};
+use tim_wire::extension::{TimPush, TimRequest, op};
 
 use super::{ExpiringToken, request};
 use crate::driver::Order;
@@ -22,7 +22,7 @@ impl Client {
             domain: domain.map(str::to_owned),
             ..request(op::FIND_ACCOUNT)
         };
-        match self.call_complete(request).await {
+        match self.call(request).await {
             Err(RequestError::Rejected(why)) if why.code() == Some(ErrorCode::NotExist) => Ok(None),
             response => Ok(response?.account),
         }
@@ -35,7 +35,7 @@ impl Client {
     /// # Errors
     /// As [`Self::call`]: the session must have a device ID, and have logged in with the password.
     pub async fn create_device_credential(&self) -> Result<ExpiringToken, RequestError> {
-        ExpiringToken::of(self.call_complete(request(op::DEVICE_CREDENTIAL)).await?)
+        ExpiringToken::of(self.call(request(op::DEVICE_CREDENTIAL)).await?)
     }
 
     /// Returns whether an administrator has set a password that the user should replace. Ask after a login
@@ -44,7 +44,7 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn has_temporary_password(&self) -> Result<bool, RequestError> {
-        let info = self.call_complete(request(op::INFO)).await?;
+        let info = self.call(request(op::INFO)).await?;
         Ok(info.temporary_password == Some(true))
     }
 
@@ -53,11 +53,7 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn push_providers(&self) -> Result<TimPush, RequestError> {
-        Ok(self
-            .call_complete(request(op::INFO))
-            .await?
-            .push
-            .unwrap_or_default())
+        Ok(self.call(request(op::INFO)).await?.push.unwrap_or_default())
     }
 
     /// Registers this device for push notifications, or renews its registration. Call it after each login.
@@ -73,7 +69,7 @@ impl Client {
             address: Some(address.to_owned()),
             ..request(op::REGISTER_PUSH)
         };
-        self.call_complete(request.clone()).await?;
+        self.call(request.clone()).await?;
         self.keep_push(request).await
     }
 
@@ -84,7 +80,7 @@ impl Client {
     pub async fn unregister_push(&self) -> Result<(), RequestError> {
         // First, so that a rewind cannot bring the registration back meanwhile.
         self.keep_push(request(op::UNREGISTER_PUSH)).await?;
-        self.call_complete(request(op::UNREGISTER_PUSH)).await.map(drop)
+        self.call(request(op::UNREGISTER_PUSH)).await.map(drop)
     }
 
     async fn keep_push(&self, request: TimRequest) -> Result<(), RequestError> {
@@ -104,6 +100,6 @@ impl Client {
             password: Some(password.to_owned()),
             ..request(op::DELETE_ACCOUNT)
         };
-        self.call_complete(request).await.map(drop)
+        self.call(request).await.map(drop)
     }
 }

@@ -16,7 +16,7 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, RANGE};
 use hyper::http::request::Builder;
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use tim_wire::complete::{TimAttachment, TimRequest, op};
+use tim_wire::extension::{TimAttachment, TimRequest, op};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -253,7 +253,7 @@ impl Client {
     }
 
     async fn access(&self, request: TimRequest) -> Result<(TimAttachment, Endpoint<'_>), TransferError> {
-        let attachment = self.call_complete(request).await?.attachment;
+        let attachment = self.call(request).await?.attachment;
         let attachment = attachment.ok_or_else(|| interrupted("the response has no attachment"))?;
         let endpoint = self.endpoint(&attachment)?;
         Ok((attachment, endpoint))

@@ -1,6 +1,6 @@
 //! The directory of people and open rooms.
 
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 
 use super::{request, required};
 use crate::{Client, RequestError};
@@ -73,9 +73,9 @@ impl Client {
     /// Returns the directory's settings.
     ///
     /// # Errors
-    /// As [`Self::call`]. A server before 0.6.0 rejects it with 4104.
+    /// As [`Self::call`].
     pub async fn directory(&self) -> Result<DirectorySettings, RequestError> {
-        let response = self.call_complete(request(op::DIRECTORY)).await?;
+        let response = self.call(request(op::DIRECTORY)).await?;
         let settings = required(response.directory, "directory")?;
         Ok(DirectorySettings {
             is_enabled: settings.enabled,
@@ -106,7 +106,7 @@ impl Client {
         text: &str,
         token: Option<&str>,
     ) -> Result<DirectoryPage<Person>, RequestError> {
-        let mut response = self.call_complete(search(op::SEARCH_PEOPLE, text, token)).await?;
+        let mut response = self.call(search(op::SEARCH_PEOPLE, text, token)).await?;
         let people = response.people.take().into_iter().flatten();
         let people = people.map(|person| Person {
             account: person.account,
@@ -119,7 +119,7 @@ impl Client {
     /// as presence events. Repeat it every minute, and after a reconnect.
     ///
     /// # Errors
-    /// As [`Self::call`]: 4107 without `directory.presence`, and 4104 from a server before 0.7.0.
+    /// As [`Self::call`]: 4107 without `directory.presence`.
     pub async fn watch_presence(&self, accounts: &[String]) -> Result<(), RequestError> {
         self.change(TimRequest {
             accounts: Some(accounts.to_vec()),
@@ -137,7 +137,7 @@ impl Client {
         text: &str,
         token: Option<&str>,
     ) -> Result<DirectoryPage<OpenRoom>, RequestError> {
-        let mut response = self.call_complete(search(op::SEARCH_ROOMS, text, token)).await?;
+        let mut response = self.call(search(op::SEARCH_ROOMS, text, token)).await?;
         let rooms = response.open_rooms.take().into_iter().flatten();
         let rooms = rooms.map(|room| OpenRoom {
             room: room.room,

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyper::Method;
-use tim_wire::complete::{TimFetch, TimRequest, TimResponse, login, op};
-use tim_wire::extension::{self, TimConversation};
+use tim_wire::extension::{self, TimConversation, TimFetch, TimRequest, TimResponse, login, op};
 use tim_wire::{Encoding, ErrorCode, ServerFrame, TimAuth, WireStruct as _};
 
 use super::{Chat, ConversationList, HistoryPage, request};
@@ -45,17 +44,20 @@ impl Fetcher {
         Self { server, auth }
     }
 
+    /// Sends a request whose operation is one of [`TimFetch::OPERATIONS`].
+    ///
+    /// # Errors
+    /// A response with an `error` is [`AccountError::Refused`].
     #[tim_macros::boxed]
-    pub(crate) async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, AccountError> {
+    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, AccountError> {
         let auth = self.auth.clone();
-        let operation = request.op.clone();
         let payload = TimFetch { auth, request }.encode_payload(Encoding::Thrift);
         let frame = [&[extension::COMMAND], &payload[..]].concat();
         let (body, address) = http::request(&self.server, Method::POST, PATH, frame.into()).await?;
         if body.is_empty() {
             return Err(AccountError::Refused(Rejection {
                 number: ErrorCode::Interface.number(),
-                info: "the server cannot fetch without a session; upgrade it".to_owned(),
+                info: "the server cannot fetch without a session; use a TimCluster node".to_owned(),
             }));
         }
         let frame = ServerFrame::parse(body).ok();
@@ -66,7 +68,6 @@ impl Fetcher {
             let reason = "the response is not a frame of command 98".to_owned();
             return Err(AccountError::NotTim { address, reason });
         };
-        response.read_older_forms(&operation);
         match response.error.take() {
             Some(error) => Err(AccountError::Refused(Rejection::of_error(error))),
             None => Ok(response),
@@ -87,9 +88,9 @@ impl Fetcher {
                 limit: Some(limit.clamp(10, 50).cast_signed()),
                 ..request(op::CONVERSATIONS)
             };
-            let page = self.call_complete(request).await?;
+            let page = self.call(request).await?;
             let more = page.more == Some(true);
-            list.apply(page.into());
+            list.apply(page);
             let pinned = list.items().partition_point(|item| item.pinned);
             wanted = pinned.saturating_add(limit as usize);
             if !more || list.items().len() >= wanted.max(pinned + 1) {
@@ -113,6 +114,6 @@ impl Fetcher {
             mid: before,
             ..chat.history_request(limit)
         };
-        self.call_complete(request).await.map(HistoryPage::of)
+        self.call(request).await.map(HistoryPage::of)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimAttachment, TimRequest, message as keys, op};
+use tim_wire::extension::{TimAttachment, TimRequest, message as keys, op};
 use tim_wire::structs::operation;
 
 use super::{Chat, required};
@@ -65,7 +65,7 @@ impl Client {
             to_room: target.room,
             ..from.request(op::COPY_ATTACHMENT)
         };
-        required(self.call_complete(request).await?.attachment, "attachment")
+        required(self.call(request).await?.attachment, "attachment")
     }
 
     pub(crate) fn origin(&self, message: &TimMessage) -> Result<(Chat, i64), ForwardError> {

@@ -1,6 +1,6 @@
 //! History and pinned messages.
 
-use tim_wire::complete::{TimHistoryItem, TimRequest, TimResponse, op};
+use tim_wire::extension::{TimHistoryItem, TimRequest, TimResponse, op};
 
 use super::Chat;
 use crate::{Client, RequestError};
@@ -48,7 +48,7 @@ impl Client {
             mid: before,
             ..chat.history_request(limit)
         };
-        self.call_complete(request).await.map(HistoryPage::of)
+        self.call(request).await.map(HistoryPage::of)
     }
 
     /// Returns up to `limit` messages that are newer than `mid`, oldest first. 0 starts at the beginning.
@@ -65,7 +65,7 @@ impl Client {
             after: Some(mid),
             ..chat.history_request(limit)
         };
-        self.call_complete(request).await.map(HistoryPage::of)
+        self.call(request).await.map(HistoryPage::of)
     }
 
     /// Returns the message `mid`, unless it is erased or hidden from this account.
@@ -116,7 +116,7 @@ impl Client {
                 mid: pinned.last().and_then(|item| item.message.mid),
                 ..chat.request(op::PINS)
             };
-            let page = HistoryPage::of(self.call_complete(request).await?);
+            let page = HistoryPage::of(self.call(request).await?);
             let is_last = !page.more || page.messages.is_empty();
             pinned.extend(page.messages);
             if is_last {

@@ -1,6 +1,6 @@
 //! The markers in the conversation list that keep a local store equal to history.
 
-use tim_wire::complete::TimConversation;
+use tim_wire::extension::TimConversation;
 
 /// The markers of a list item, for a client with a [local store](super::MessengerOptions::local_store).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,22 +14,19 @@ pub struct Markers {
 
 /// Identifies the changes to a conversation that a device was not notified of.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Revision {
     /// Discard the stored messages unless they were stored under this value.
     Known(String),
     /// The conversation has no readable message. Discard the stored ones.
     Empty,
-    /// The server is older, or devices share their cursors. Verify stored messages against history after each
-    /// login.
+    /// Devices share their cursors. Verify stored messages against history after each login.
     Unknown,
 }
 
 impl Markers {
-    /// [`Self::of`] for the complete struct, which is not a stable interface.
-    #[doc(hidden)]
+    /// Reads the markers of a list item.
     #[must_use]
-    pub fn of_complete(item: &TimConversation) -> Self {
+    pub fn of(item: &TimConversation) -> Self {
         Self {
             revision: match (&item.preview, &item.revision) {
                 (None, _) => Revision::Empty,

@@ -1,8 +1,8 @@
 //! The accounts that a message mentions, and the messages that mention this account.
 
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimHistoryItem, TimRequest, op};
 use tim_wire::extension::message::{ADDED_MENTIONS, EVERYONE, MENTIONS};
+use tim_wire::extension::{TimHistoryItem, TimRequest, op};
 
 use super::{Chat, request};
 use crate::{Client, RequestError};
@@ -64,17 +64,6 @@ impl Mentions {
     }
 }
 
-/// A mention that this account's read position does not cover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct UnseenMention {
-    /// The message.
-    pub mid: i64,
-    /// Pass it to [`Client::mark_read`] once the user has seen the message. It is later than `mid` if an edit
-    /// has added the mention.
-    pub read_mid: i64,
-}
-
 /// Messages that mention this account.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -101,7 +90,7 @@ impl Client {
             limit: Some(limit.try_into().unwrap_or(i32::MAX)),
             ..chat.map_or_else(|| request(op::MENTIONS), |chat| chat.request(op::MENTIONS))
         };
-        let page = self.call_complete(request).await?;
+        let page = self.call(request).await?;
         Ok(MentionPage {
             messages: page.messages.unwrap_or_default(),
             next: page.token.filter(|_| page.more == Some(true)),

@@ -54,7 +54,7 @@ mod writer;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use tim_wire::complete::{TimConversation, TimRequest, TimResponse, login};
+use tim_wire::extension::{TimConversation, TimRequest, TimResponse, login};
 use tim_wire::structs::message_kind;
 use tim_wire::{ErrorCode, TimMessage};
 
@@ -73,7 +73,7 @@ pub use growing::{GrowingMessage, GrowingMessages};
 pub use history::HistoryPage;
 pub use list::ConversationList;
 pub use markers::{Markers, Revision};
-pub use mentions::{MentionPage, Mentions, UnseenMention};
+pub use mentions::{MentionPage, Mentions};
 pub use report::{Report, ReportReason};
 pub use rooms::{Invitation, LinkPreview};
 pub use search::Search;
@@ -82,7 +82,6 @@ pub use writer::MessageWriter;
 
 /// A conversation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Chat {
     /// The direct conversation with an account, which may be the client's own. An address may be checksummed.
     Peer(String),
@@ -107,10 +106,9 @@ impl Chat {
         }
     }
 
-    /// [`Self::of_item`] for the complete struct, which is not a stable interface.
-    #[doc(hidden)]
+    /// Returns the conversation of a list item.
     #[must_use]
-    pub fn of_complete(item: &TimConversation) -> Option<Self> {
+    pub fn of_item(item: &TimConversation) -> Option<Self> {
         Self::named(item.peer.clone(), item.room.clone())
     }
 
@@ -322,7 +320,7 @@ impl Client {
             options.credentials = Credentials::none();
         }
         if let Some(address) = messenger.address {
-            let login = Login::for_address(Some(keys), *address, &mut options);
+            let login = Login::for_address(Some(keys), *address, options.server.clone());
             login.set_partner(messenger.standby_login.as_ref());
             Self::start(options, login).await
         } else if messenger.failover {

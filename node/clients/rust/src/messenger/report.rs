@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use tim_wire::complete::{TimRequest, op, report};
+use tim_wire::extension::{TimRequest, op, report};
 
 use super::Chat;
 use crate::{Client, RequestError};

@@ -1,8 +1,7 @@
 //! Command 98, and its requests about the conversation list and devices.
 
 use bytes::Bytes;
-use tim_wire::complete::{TimDevice, TimLimits, TimReceipt, TimRequest, TimResponse, op};
-use tim_wire::extension;
+use tim_wire::extension::{self, TimDevice, TimLimits, TimReceipt, TimRequest, TimResponse, op};
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
 use tokio::sync::oneshot;
 
@@ -20,9 +19,12 @@ const SYNC_PAGES_MAX: usize = 1000;
 /// Requests of command 98. They are not resent after a disconnect. One that changes something may have taken
 /// effect despite [`RequestError::Timeout`] or [`RequestError::Disconnected`], and is safe to repeat.
 impl Client {
-    /// [`Self::call`] with the complete structs, which are not a stable interface.
-    #[doc(hidden)]
-    pub async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+    /// Sends any request of command 98 under a new `id`, and returns its response. It is not resent after a
+    /// disconnect.
+    ///
+    /// # Errors
+    /// A response with an `error` is [`RequestError::Rejected`].
+    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
         match self.courier() {
             Some(courier) => courier.call(request).await,
             None => self.call_directly(request).await,
@@ -31,18 +33,14 @@ impl Client {
 
     /// Bypasses an address's outbox.
     pub(crate) async fn call_directly(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
-        let operation = request.op.clone();
         let (id, frame) = self.request_frame(request)?;
         let (waiting, response) = oneshot::channel();
         self.order(Order::Call { id, frame, waiting }).await?;
-        let mut response = response.await.unwrap_or(Err(RequestError::Closed))?;
-        response.read_older_forms(&operation);
-        Ok(response)
+        response.await.unwrap_or(Err(RequestError::Closed))
     }
 
     /// Encodes a request under a new `id`.
-    pub(super) fn request_frame(&self, mut request: TimRequest) -> Result<(i64, Bytes), RequestError> {
-        request.add_older_forms();
+    pub(super) fn request_frame(&self, request: TimRequest) -> Result<(i64, Bytes), RequestError> {
         let id = new_message_id();
         let flag = if self.encoding == Encoding::Json {
             JSON_FLAG
@@ -75,9 +73,9 @@ impl Client {
                 include_hidden: list.includes_hidden.then_some(true),
                 ..request(op::CONVERSATIONS)
             };
-            let page = self.call_complete(request).await?;
+            let page = self.call(request).await?;
             let more = page.more == Some(true);
-            list.apply_complete(page);
+            list.apply(page);
             if !more && list.rewind_epoch() == self.rewind_epoch() {
                 break;
             }
@@ -110,7 +108,7 @@ impl Client {
                 limit: Some(PAGE_SIZE),
                 ..chat.request(op::RECEIPTS)
             };
-            let page = self.call_complete(request).await?;
+            let page = self.call(request).await?;
             receipts.extend(page.receipts.unwrap_or_default());
             token = page.token;
             if page.more != Some(true) {
@@ -182,11 +180,7 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn devices(&self) -> Result<Vec<TimDevice>, RequestError> {
-        Ok(self
-            .call_complete(request(op::DEVICES))
-            .await?
-            .devices
-            .unwrap_or_default())
+        Ok(self.call(request(op::DEVICES)).await?.devices.unwrap_or_default())
     }
 
     /// Deletes a device and ends its session.
@@ -206,14 +200,10 @@ impl Client {
     /// # Errors
     /// As [`Self::call`].
     pub async fn limits(&self) -> Result<TimLimits, RequestError> {
-        Ok(self
-            .call_complete(request(op::INFO))
-            .await?
-            .limits
-            .unwrap_or_default())
+        Ok(self.call(request(op::INFO)).await?.limits.unwrap_or_default())
     }
 
     pub(super) async fn change(&self, request: TimRequest) -> Result<(), RequestError> {
-        self.call_complete(request).await.map(drop)
+        self.call(request).await.map(drop)
     }
 }

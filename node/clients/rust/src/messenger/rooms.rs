@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::room::{LEADERS, MEMBERS};
+use tim_wire::extension::{TimRequest, op};
 
 use super::{ExpiringToken, request, required};
 use crate::{Client, RequestError};
@@ -153,7 +153,7 @@ impl Client {
                 token,
                 ..of_room(op::INVITATIONS, room)
             };
-            let response = self.call_complete(request).await?;
+            let response = self.call(request).await?;
             let page = response.invitations.unwrap_or_default();
             token = response.token.filter(|_| !page.is_empty());
             all.extend(page.into_iter().map(|one| Invitation {
@@ -176,7 +176,7 @@ impl Client {
             seconds: Some(seconds(lifetime)),
             ..of_room(op::CREATE_LINK, room)
         };
-        ExpiringToken::of(self.call_complete(request).await?)
+        ExpiringToken::of(self.call(request).await?)
     }
 
     /// Invalidates all earlier links to a room.
@@ -196,7 +196,7 @@ impl Client {
             token: Some(token.to_owned()),
             ..request(op::PREVIEW_LINK)
         };
-        let preview = required(self.call_complete(request).await?.link_preview, "room")?;
+        let preview = required(self.call(request).await?.link_preview, "room")?;
         Ok(LinkPreview {
             room: preview.room,
             name: preview.topic.unwrap_or_default(),
@@ -214,7 +214,7 @@ impl Client {
             token: Some(token.to_owned()),
             ..request(op::JOIN_BY_LINK)
         };
-        required(self.call_complete(request).await?.room, "room")
+        required(self.call(request).await?.room, "room")
     }
 }
 

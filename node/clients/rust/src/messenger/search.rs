@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use tim_wire::ErrorCode;
-use tim_wire::complete::{Needle, TimHistoryItem, TimRequest, TimResponse, op};
+use tim_wire::extension::{Needle, TimHistoryItem, TimRequest, TimResponse, op};
 use tokio::time::Instant;
 
 use super::{Chat, request};
@@ -174,7 +174,7 @@ impl Client {
         if !search.is_started() {
             search.start(Vec::new())?;
         }
-        search.page(limit, |request| self.call_complete(request)).await
+        search.page(limit, |request| self.call(request)).await
     }
 }
 

@@ -1,7 +1,6 @@
 //! Decodes the edits, reactions and events that an [`Event`] carries.
 
-use tim_wire::complete::{TimEvent, TimResponse, event, message};
-use tim_wire::extension;
+use tim_wire::extension::{self, TimEvent, TimResponse, event, message};
 use tim_wire::{Encoding, ServerFrame, TimMessage, WireStruct as _};
 
 use super::Chat;
@@ -10,7 +9,6 @@ use crate::{Client, Event};
 
 /// Names a streamed message. The stored message has the same sender and `id`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct MessageKey {
     /// The conversation.
     pub chat: Chat,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use futures::{Stream, StreamExt as _};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 use tokio::sync::{oneshot, watch};
 
 use super::{Chat, MessageKey, request, required};
@@ -49,7 +49,7 @@ impl MessageWriter {
                 text: Some(piece.to_owned()),
                 ..self.request(op::APPEND_MESSAGE)
             };
-            self.client.call_complete(request).await?;
+            self.client.call(request).await?;
             self.offset += piece.len() as i64;
             if rest.is_empty() {
                 return Ok(());
@@ -63,10 +63,7 @@ impl MessageWriter {
     /// # Errors
     /// As [`Self::write`]: 4104 if the message has no text.
     pub async fn finish(mut self) -> Result<i64, RequestError> {
-        let response = self
-            .client
-            .call_complete(self.request(op::FINISH_MESSAGE))
-            .await?;
+        let response = self.client.call(self.request(op::FINISH_MESSAGE)).await?;
         self.is_closed = true;
         required(response.mid, "mid")
     }
@@ -77,7 +74,7 @@ impl MessageWriter {
     /// # Errors
     /// As [`Client::call`].
     pub async fn abort(mut self) -> Result<Option<i64>, RequestError> {
-        let response = self.client.call_complete(self.request(op::ABORT_MESSAGE)).await?;
+        let response = self.client.call(self.request(op::ABORT_MESSAGE)).await?;
         self.is_closed = true;
         Ok(response.mid)
     }
@@ -137,7 +134,7 @@ impl Client {
             is_stopped: sender,
         })
         .await?;
-        self.call_complete(request).await?;
+        self.call(request).await?;
         Ok(MessageWriter {
             client: self.clone(),
             id,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tim_wire::complete::{TimOutbox, TimOutboxEvent, TimRequest};
+use tim_wire::extension::{TimOutbox, TimOutboxEvent, TimRequest};
 use tim_wire::{Encoding, TimNodes, WireStruct};
 
 use super::Waiting;

@@ -11,7 +11,7 @@ use std::sync::{Mutex, Weak};
 use bytes::Bytes;
 use futures::future::join_all;
 use tim_wire::Command;
-use tim_wire::complete::{TimOutbox, TimRequest, op};
+use tim_wire::extension::{TimOutbox, TimRequest, op};
 use tokio::sync::watch;
 
 use self::ledger::{Entry, Ledger, Place, Repeat};
@@ -126,7 +126,7 @@ impl Courier<'_> {
                 .exchange(&login, held.chat.as_ref(), Some(i64::MAX), Vec::new())
                 .await;
             if outcome.is_err_and(|error| is_final(&error)) {
-                // The host is older than the outbox.
+                // The host will never report on this entry.
                 (outbox.change(|ledger| ledger.update(held, TimOutbox::default(), 0))).await;
             }
         }
@@ -232,7 +232,7 @@ impl Courier<'_> {
         let mut retries = Retries::new();
         loop {
             match self.exchange(login, chat, None, Vec::new()).await {
-                // The host is older than the outbox.
+                // The write is stored, so a refusal to return its events must not fail it.
                 Err(error) if is_final(&error) => return Ok(()),
                 Err(RequestError::Rejected(_)) if retries.wait().await => {}
                 outcome => return outcome,

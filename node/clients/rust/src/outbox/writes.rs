@@ -1,6 +1,6 @@
 //! Passes each kind of write through the outbox.
 
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{Command, TimMessage, TimNodes, TimReq};
 

@@ -6,9 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt as _, StreamExt as _};
-use tim_wire::complete::{TimRequest, TimResponse, op};
-use tim_wire::extension;
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxInfo};
+use tim_wire::extension::{self, TimRequest, TimResponse, op};
 use tim_wire::frame::empty_client_frame;
 use tim_wire::{Command, Encoding, ServerFrame, WireStruct as _};
 use tokio::sync::{mpsc, oneshot};
@@ -120,11 +119,19 @@ impl MailboxConnection {
         self.requests.is_closed()
     }
 
-    pub(crate) async fn call_complete(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
-        self.submit_complete(request).await?.await
+    /// Sends a request under a new `id`, and returns its response.
+    ///
+    /// # Errors
+    /// A response with an `error` is [`RequestError::Rejected`].
+    pub async fn call(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+        self.submit(request).await?.await
     }
 
-    pub(crate) async fn submit_complete(
+    /// Queues a request, and returns its future response. Requests are sent in the order of these calls.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn submit(
         &self,
         request: TimRequest,
     ) -> Result<impl Future<Output = Result<TimResponse, RequestError>> + use<>, RequestError> {
@@ -177,7 +184,7 @@ async fn request_info(socket: &mut Socket) -> Result<TimMailboxInfo, String> {
             _ => {}
         }
     }
-    Err("the server closed the connection; it may be too old for private contacts".to_owned())
+    Err("the server closed the connection; it may not support private contacts".to_owned())
 }
 
 /// Numbers the requests per connection, because the IDs of [`new_message_id`](crate::new_message_id) would

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tim_e2ee::HostError;
 use tim_e2ee::private::Mailboxes;
-use tim_wire::complete::{TimRequest, TimResponse};
+use tim_wire::extension::{TimRequest, TimResponse};
 use tim_wire::{Encoding, ErrorCode, WireStruct as _};
 use tokio::time::timeout;
 
@@ -66,7 +66,7 @@ async fn delete(mailboxes: &Mailboxes, own: &[Server], options: &PrivateOptions)
         let mut responses = Vec::new();
         for request in batch {
             let request = TimRequest::decode_payload(&request.clone().into(), Encoding::Json)?;
-            responses.push(connection.submit_complete(request).await?);
+            responses.push(connection.submit(request).await?);
         }
         for response in responses {
             match response.await {

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use rustls::ClientConfig;
 use tim_e2ee::HostError;
-use tim_wire::complete::{TimRequest, TimResponse};
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxInfo};
+use tim_wire::extension::{TimRequest, TimResponse};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -159,7 +159,7 @@ impl Pool {
         if let Some(id) = subscription.and_then(|fields| fields.id.clone()) {
             (cluster.subscriptions).with(|subscribed| subscribed.as_mut().map(|ids| ids.insert(id)));
         }
-        let response = connection.call_complete(request).await;
+        let response = connection.call(request).await;
         self.changed.append(&mut cluster.record(&key, &response));
         response
     }
@@ -301,7 +301,7 @@ impl Cluster {
         if self.puts.len() >= PUTS_MAX && !self.puts.contains_key(key) {
             self.puts.clear();
         }
-        let send = move || Background::spawn(async move { connection.call_complete(request).await });
+        let send = move || Background::spawn(async move { connection.call(request).await });
         let put = self.puts.entry(key.to_owned()).or_insert_with(send);
         let response = put.wait(wait).await?;
         self.puts.remove(key);

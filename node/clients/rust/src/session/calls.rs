@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use tim_wire::complete::{TimResponse, event};
+use tim_wire::extension::{TimResponse, event};
 use tim_wire::{ErrorCode, TimAck};
 
 use super::Waiting;

@@ -14,8 +14,7 @@ use std::collections::VecDeque;
 use tokio::time::Instant;
 
 use bytes::Bytes;
-use tim_wire::complete::TimResponse;
-use tim_wire::extension;
+use tim_wire::extension::{self, TimResponse};
 use tim_wire::frame::{BigData, client_frame, confirmation_frame};
 use tim_wire::{
     Command, DecodeError, Encoding, ErrorCode, ServerFrame, TimAck, TimMessage, TimMessageList, TimReq,
@@ -256,11 +255,10 @@ impl Session {
             Some(Command::Stream) => Event::Stream(self.decode(&frame)?),
             Some(command) if command.is_big_data() => big_data(command, frame),
             None if frame.number == extension::COMMAND => {
-                let mut response: TimResponse = self.decode(&frame)?;
-                if let Some(event) = &mut response.event
+                let response: TimResponse = self.decode(&frame)?;
+                if let Some(event) = &response.event
                     && event.kind == extension::event::REWIND
                 {
-                    event.read_older_forms();
                     self.observe_rewind_epoch(event.rewind_epoch.unwrap_or_default(), now);
                     return Ok(());
                 }

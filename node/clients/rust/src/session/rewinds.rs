@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use tim_wire::complete::{TimEvent, TimResponse, event};
-use tim_wire::extension;
+use tim_wire::extension::{self, TimEvent, TimResponse, event};
 use tim_wire::{Encoding, ServerFrame, WireStruct as _};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -92,7 +91,7 @@ impl Rewinds {
 
 /// Returns the event that the server would have sent to a client that had stayed connected.
 pub(super) fn event_frame(epoch: i64, encoding: Encoding) -> ServerFrame {
-    let mut response = TimResponse {
+    let response = TimResponse {
         event: Some(TimEvent {
             kind: event::REWIND.to_owned(),
             rewind_epoch: Some(epoch),
@@ -100,7 +99,6 @@ pub(super) fn event_frame(epoch: i64, encoding: Encoding) -> ServerFrame {
         }),
         ..TimResponse::default()
     };
-    response.add_older_forms();
     ServerFrame {
         number: extension::COMMAND,
         sync_id: None,

@@ -391,7 +391,7 @@ fn extension_requests_end_by_id_ack_timeout_or_disconnect() {
     };
     session
         .receive(
-            tim_wire::complete::response_frame(&response, Encoding::Thrift),
+            tim_wire::extension::response_frame(&response, Encoding::Thrift),
             start,
         )
         .unwrap();

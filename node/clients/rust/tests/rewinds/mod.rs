@@ -17,10 +17,10 @@ async fn connect(server: &FakeServer, epoch: Option<i64>) -> (Client, Events, Se
     (client, events, session)
 }
 
-async fn notify(session: &mut Session, kind: &str, mid: i64) {
+async fn notify(session: &mut Session, kind: &str, epoch: i64) {
     let event = Some(TimEvent {
         kind: kind.to_owned(),
-        mid: Some(mid),
+        rewind_epoch: Some(epoch),
         ..TimEvent::default()
     });
     let response = TimResponse {

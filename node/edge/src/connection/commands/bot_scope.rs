@@ -5,8 +5,8 @@
 
 use tim_node_service::policy::Bots;
 use tim_node_service::{Error, messenger};
-use tim_wire::complete::{COMMAND, TimRequest};
 use tim_wire::extension::message::{EDIT, REACTION};
+use tim_wire::extension::{COMMAND, TimRequest};
 use tim_wire::structs::operation::{APPLICATION_FIRST, NORMAL, REVOKE};
 use tim_wire::structs::{business, node_kind};
 use tim_wire::{ClientFrame, ClientRequest};

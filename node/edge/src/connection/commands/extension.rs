@@ -13,7 +13,7 @@ use tim_node_service::{Error, messenger};
 use tim_store::Priority;
 use tim_telemetry::slow::{self, Ended};
 use tim_telemetry::{Kind, Span, attribute, names};
-use tim_wire::complete::{TimRequest, TimResponse, op};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
 use tokio::time::Instant;
 
@@ -121,9 +121,8 @@ pub(super) fn refuse(connection: &mut Connection, frame: &ClientFrame, refusal: 
 
 impl Call {
     pub(super) fn decode(frame: &ClientFrame) -> (Self, Result<TimRequest, Error>) {
-        let mut request = TimRequest::decode_payload(&frame.payload, frame.encoding)
+        let request = TimRequest::decode_payload(&frame.payload, frame.encoding)
             .map_err(|error| Error::Invalid(format!("request: cannot decode the payload: {error}")));
-        request.iter_mut().for_each(TimRequest::read_older_forms);
         let policy = messenger::policy(request.as_ref().map_or("", |request| &request.op));
         let mut span = Span::root(&names::FRAME_REQUEST, Kind::Server);
         if span.is_recording() {

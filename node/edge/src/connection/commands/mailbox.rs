@@ -11,7 +11,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::session::CloseReason;
 use tim_node_service::mailboxes::{Client, Output};
 use tim_node_service::policy::Route;
-use tim_wire::complete::{COMMAND, response_frame};
+use tim_wire::extension::{COMMAND, response_frame};
 use tim_wire::{ClientFrame, Command, Encoding};
 
 /// The largest frame, which holds an entry in base64.

@@ -10,7 +10,7 @@ use tim_catalogue::protocol::STREAM_INTERRUPTED;
 use tim_node_service::policy::{Route, StreamStep};
 use tim_node_service::streamed::{Writer, input};
 use tim_node_service::{Error, messenger};
-use tim_wire::complete::{COMMAND, TimEvent, TimRequest, TimResponse, response_frame};
+use tim_wire::extension::{COMMAND, TimEvent, TimRequest, TimResponse, response_frame};
 use tim_wire::{ClientFrame, ErrorCode, WireStruct as _};
 use tokio::sync::oneshot;
 

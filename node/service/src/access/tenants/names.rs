@@ -13,7 +13,7 @@ use tim_core::placement;
 use tim_node_runtime::session::Receiver;
 use tim_store::{Listed, ListedConversation};
 use tim_wire::IdScheme;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 
 type Named = (Chat, Error);
 

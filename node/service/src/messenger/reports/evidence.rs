@@ -10,8 +10,8 @@ use std::time::Duration;
 use tim_core::conversation::{Entry, EntryKind, Refusal};
 use tim_core::id::{AccountId, Mid};
 use tim_store::report::{Details, Evidence, ReportId};
-use tim_wire::complete::report::TEXT_BYTES_MAX;
 use tim_wire::extension::message::{ATTACHMENT, KEY_EPOCH};
+use tim_wire::extension::report::TEXT_BYTES_MAX;
 use tokio::time::{sleep, timeout};
 
 /// How long a report's response waits for the copy of its file, which then continues in the background.

@@ -14,7 +14,7 @@ use tim_node_runtime::session::Relayed;
 use tim_store::attachment::Obstacle;
 use tim_store::hosting_task::{FileTally, FilesPass, Work};
 use tim_store::{Epochs, Host, HostingState, Standby, StandbyState};
-use tim_wire::complete::{TimEvent, event, standby};
+use tim_wire::extension::{TimEvent, event, standby};
 use tim_wire::{Encoding, WireStruct as _};
 
 /// How long a request waits for a link to a host.

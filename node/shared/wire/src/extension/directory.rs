@@ -12,7 +12,7 @@ wire_struct! {
         required 2 "unlisted" unlisted: bool,
         /// Whether the caller can write to people who are not its friends.
         required 3 "nonFriendMessages" non_friend_messages: bool,
-        /// Set if `watchPresence` is available. Since 0.7.0.
+        /// Set if `watchPresence` is available.
         optional 4 "presence" presence: bool,
     }
 }

@@ -5,9 +5,9 @@ use crate::TimAuth;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// The payload of command 98 in a POST to `/tim2`. An older server responds with an empty body.
+    /// The payload of command 98 in a POST to `/tim2`.
     #[derive(Debug)]
-    pub struct TimFetch frozen in frozen_fetch {
+    pub struct TimFetch {
         /// A device credential, a name and password, or a JSON Web Token, as in a login.
         required 1 "auth" auth: TimAuth,
         /// A request that only reads.
@@ -27,11 +27,4 @@ impl TimFetch {
     ];
     /// The maximum size of a response in bytes.
     pub const RESPONSE_BYTES_MAX: usize = 256 << 10;
-}
-
-impl frozen_fetch::TimFetch {
-    /// The operations that can be fetched.
-    pub const OPERATIONS: &[&str] = TimFetch::OPERATIONS;
-    /// The maximum size of a response in bytes.
-    pub const RESPONSE_BYTES_MAX: usize = TimFetch::RESPONSE_BYTES_MAX;
 }

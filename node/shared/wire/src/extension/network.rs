@@ -7,7 +7,7 @@ use crate::wire_struct::wire_struct;
 wire_struct! {
     /// The network, and one address in it.
     #[derive(Debug)]
-    pub struct TimNetwork frozen in frozen_network {
+    pub struct TimNetwork {
         /// The network's name, which is part of every signature.
         required 1 "name" name: String,
         /// The cluster that responds.
@@ -32,8 +32,6 @@ wire_struct! {
         optional 11 "filesCopied" files_copied: i32,
         /// Why the others cannot be copied: an error code, the cause and the remedy.
         optional 12 "filesObstacle" files_obstacle: String,
-    }
-    since "0.7.0" {
         /// Up to 256 contacts and rooms that cannot be used until one of their hosts returns.
         optional 13 "waiting" waiting: Vec<String>,
         /// The partners that accept another address, the preferred one first. Only in a local account's

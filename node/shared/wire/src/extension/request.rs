@@ -12,7 +12,7 @@ use crate::wire_struct::wire_struct;
 wire_struct! {
     /// A request of command 98. `op` selects the operation, and either `peer` or `room` names its
     /// conversation.
-    pub struct TimRequest frozen in frozen_request {
+    pub struct TimRequest {
         /// Chosen by the client and repeated in the response.
         required 1 "id" id: i64,
         /// The operation.
@@ -100,7 +100,7 @@ wire_struct! {
         /// `appendMessage`: the length in UTF-8 bytes of the text before this piece. `finishMessage`: that of
         /// the whole text.
         optional 40 "offset" offset: i64,
-        /// `startMessage`: the message's `extend`. `configureRoom`: the older form of `mentionEveryone`.
+        /// `startMessage`: the message's `extend`.
         optional 41 "extend" extend: BTreeMap<String, String>,
         /// `findAccount`: the account's domain, if it has one.
         optional 42 "domain" domain: String,
@@ -108,8 +108,6 @@ wire_struct! {
         optional 43 "mailbox" mailbox: TimMailboxRequest,
         /// `conversations`: whether hidden conversations are listed too.
         optional 44 "includeHidden" include_hidden: bool,
-    }
-    since "0.5.0" {
         /// `configureRoom`: who may mention everyone, `members` or `leaders`.
         optional 45 "mentionEveryone" mention_everyone: String,
         /// `conversations`: whether to skip the conversations of a failed database instead of failing.
@@ -120,8 +118,6 @@ wire_struct! {
         optional 48 "comment" comment: String,
         /// `report`: the text of an encrypted message that the reporter discloses, at most 16,384 bytes.
         optional 49 "disclosedText" disclosed_text: String,
-    }
-    since "0.6.0" {
         /// `conversations`: whether the response may have a `tokenHandle`, and a `tokenSuffix` in place of
         /// its `token`.
         optional 50 "shortToken" short_token: bool,
@@ -130,14 +126,10 @@ wire_struct! {
         optional 60 "seenText" seen_text: String,
         /// `setUnlisted`: whether searches of the directory omit the caller.
         optional 55 "unlisted" unlisted: bool,
-    }
-    since "0.7.0" {
         /// `joinNetwork`: whether the record's other host is a partner that should become the standby.
         optional 61 "withStandby" with_standby: bool,
         /// `joinNetwork`: the `settings` that a former host has returned. A new host applies them.
         optional 62 "settings" settings: String,
-    }
-    since "0.8.0" {
         /// `outbox`: at most 64 events that one of the address's hosts has returned, for this host to store.
         optional 70 "events" events: Vec<Bytes>,
         /// `outbox`: only the events after this position are returned.
@@ -330,11 +322,5 @@ impl fmt::Debug for TimRequest {
             .field("id", &self.id)
             .field("mid", &self.mid)
             .finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for frozen_request::TimRequest {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&TimRequest::from(self.clone()), formatter)
     }
 }

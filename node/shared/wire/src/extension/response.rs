@@ -12,7 +12,7 @@ use crate::{TimError, TimMessage};
 wire_struct! {
     /// A frame of command 98 from the server: a response with an `id`, or an `event` without one.
     #[derive(Debug)]
-    pub struct TimResponse frozen in frozen_response {
+    pub struct TimResponse {
         /// The `id` of the request.
         optional 1 "id" id: i64,
         /// Set if the request failed.
@@ -22,10 +22,9 @@ wire_struct! {
         /// Whether another page follows.
         optional 4 "more" more: bool,
         /// The token for the next page, or for the next sync. `addressToken`, `deviceCredential`,
-        /// `createLink`: the credential. `iceServers`: the older form of `ice`.
+        /// `createLink`: the credential.
         optional 5 "token" token: String,
-        /// `conversations`: those that are new or have changed. Otherwise the older form of `invitations` or
-        /// `linkPreview`.
+        /// `conversations`: those that are new or have changed.
         optional 6 "conversations" conversations: Vec<TimConversation>,
         /// `conversations`: the `key`s of those that are no longer listed. `continueRoom`: the room's former
         /// members.
@@ -74,8 +73,6 @@ wire_struct! {
         optional 28 "mailboxInfo" mailbox_info: TimMailboxInfo,
         /// `mailboxTokens`: the tokens.
         optional 29 "mailboxTokens" mailbox_tokens: TimMailboxTokens,
-    }
-    since "0.5.0" {
         /// `iceServers`: the servers and the policy.
         optional 30 "ice" ice: TimIce,
         /// `invitations`: the page.
@@ -85,8 +82,6 @@ wire_struct! {
         /// `conversations` with `allowPartial`: some conversations were skipped, so sync again later.
         /// `searchPeople`, `searchRooms`: some names are not indexed yet.
         optional 33 "partial" partial: bool,
-    }
-    since "0.6.0" {
         /// `conversations` with `shortToken`: stands for the new token in the next request, while this node
         /// has it cached.
         optional 34 "tokenHandle" token_handle: String,
@@ -100,12 +95,8 @@ wire_struct! {
         optional 41 "people" people: Vec<TimPerson>,
         /// `searchRooms`: the page.
         optional 42 "openRooms" open_rooms: Vec<TimOpenRoom>,
-    }
-    since "0.7.0" {
         /// `standbyCredential`: an opaque copy of the address's profile and preferences, for a forced move.
         optional 51 "settings" settings: String,
-    }
-    since "0.8.0" {
         /// `outbox`: the writes that the address's other host lacks.
         optional 70 "outbox" outbox: TimOutbox,
     }
@@ -114,7 +105,7 @@ wire_struct! {
 wire_struct! {
     /// One item of an account's conversation list.
     #[derive(Debug)]
-    pub struct TimConversation frozen in frozen_conversation {
+    pub struct TimConversation {
         /// An opaque name for `removed`.
         required 1 "key" key: String,
         /// The other account of a direct conversation, or the caller's own.
@@ -162,14 +153,10 @@ wire_struct! {
         optional 22 "invitedBy" invited_by: String,
         /// The newest message that the caller has cleared. Clients delete their copies up to it.
         optional 23 "clearedMid" cleared_mid: i64,
-    }
-    since "0.5.0" {
         /// For a local store: changes whenever this device may have missed a change to a message.
         optional 24 "revision" revision: String,
         /// For a local store: the highest `mid` that retention has deleted.
         optional 25 "expiredMid" expired_mid: i64,
-    }
-    since "0.8.0" {
         /// The newest 100 mentions of the caller that its read position does not cover, oldest first. Absent
         /// if there is none.
         optional 26 "unseenMentions" unseen_mentions: Vec<TimMention>,
@@ -366,7 +353,7 @@ wire_struct! {
 wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
-    pub struct TimEvent frozen in frozen_event {
+    pub struct TimEvent {
         /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `mailbox` or
         /// `rewind`.
         required 1 "kind" kind: String,
@@ -376,7 +363,7 @@ wire_struct! {
         optional 3 "room" room: String,
         /// The account that reads, types, streams a message, has stopped one or has changed its profile.
         optional 4 "account" account: String,
-        /// `read`: the new read position. `rewind`: the older form of `rewindEpoch`.
+        /// `read`: the new read position.
         optional 5 "mid" mid: i64,
         /// `piece`, `discarded`, `stopped`: the `id` of the streamed message.
         optional 6 "messageId" message_id: i64,
@@ -384,8 +371,6 @@ wire_struct! {
         optional 7 "offset" offset: i64,
         /// `piece`: the text.
         optional 8 "text" text: String,
-    }
-    since "0.5.0" {
         /// `rewind`: the new rewind epoch.
         optional 9 "rewindEpoch" rewind_epoch: i64,
         /// `read`: several positions, in place of `account` and `mid`. Only after a login with

@@ -18,7 +18,6 @@ const TEXT_FROM: u8 = 0x20;
 
 /// A complete big-data frame.
 #[derive(Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct BigData {
     /// 95, 96 or 97.
     pub command: Command,
@@ -42,7 +41,6 @@ impl std::fmt::Debug for BigData {
 
 /// The result of parsing a client's WebSocket message as a big-data frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum BigDataPiece {
     /// A whole frame.
     Complete(BigData),

@@ -9,7 +9,6 @@ use crate::{Command, DecodeError, Encoding};
 /// A frame from a client, with its payload still encoded, so that the command alone decides whether it is
 /// allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct ClientFrame {
     /// The command's number, even if it is not a [`Command`].
     pub number: u8,

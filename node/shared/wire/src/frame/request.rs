@@ -7,7 +7,6 @@ use crate::{
 
 /// A request of a client.
 #[derive(Debug, Clone, PartialEq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ClientRequest {
     /// Confirms the delivery with this sync ID.
     Confirm {

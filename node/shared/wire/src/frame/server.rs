@@ -7,7 +7,6 @@ use crate::{Command, DecodeError};
 
 /// A frame from a server. It does not indicate its encoding, which is that of the login.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct ServerFrame {
     /// The command's number, even if it is not a [`Command`].
     pub number: u8,

@@ -161,7 +161,6 @@ macro_rules! calls {
         /// A call with its arguments. The methods are named as in upstream tim.
         #[derive(Debug, Clone, PartialEq)]
         #[allow(missing_docs, reason = "upstream tim's names, listed beside their arguments")]
-        #[allow(clippy::exhaustive_enums, reason = "released")]
         pub enum Call {
             $($none,)*
             $($one($bean),)*

@@ -19,7 +19,6 @@ pub const NAME_BYTES_MAX: usize = 64;
 
 /// The type of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum MessageKind {
     /// A call that expects a reply.
     Call = 1,
@@ -41,7 +40,6 @@ impl MessageKind {
 
 /// One message: its header, and the still encoded struct that follows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct Message {
     /// The message type.
     pub kind: MessageKind,
@@ -144,7 +142,6 @@ impl Message {
 
 /// Why a call failed (`TApplicationException`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ApplicationErrorKind {
     /// There is no such method.
     UnknownMethod = 1,

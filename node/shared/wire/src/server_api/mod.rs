@@ -33,7 +33,6 @@ use crate::DecodeError;
 
 /// Why a connection's input is not a valid call. The rest of the stream cannot be parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum ProtocolError {
     /// Not the compact protocol, or another version of it.
     #[error("the message starts with {first:#04x} {second:#04x}; expected Thrift compact protocol version 1")]

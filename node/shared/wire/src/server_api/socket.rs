@@ -23,7 +23,6 @@ pub mod socket_command {
 
 /// A frame from a console user's program.
 #[derive(Debug, Clone, PartialEq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum SocketFrame {
     /// A ping.
     Ping,

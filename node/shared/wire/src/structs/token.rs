@@ -9,7 +9,6 @@ use crate::{DecodeError, LoginToken};
 /// A token as a client sent it: a number from tim 2.0 clients, or text from tim 2.1 clients. The text may
 /// also be a decimal number.
 #[derive(Clone, PartialEq, Eq)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Token {
     /// Thrift i64 or JSON number.
     Number(i64),

@@ -3,7 +3,6 @@
 /// The type of a field's value or of a list's elements.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-#[allow(clippy::exhaustive_enums, reason = "released")]
 pub enum Kind {
     /// A bool whose value, true, is in the header.
     True = 1,

@@ -6,7 +6,6 @@ use crate::DecodeError;
 
 /// One field, its value still encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct RawField<'a> {
     /// The field's number.
     pub id: i16,

@@ -8,7 +8,6 @@ use crate::element_memory::ElementMemory;
 
 /// Number and kind of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(clippy::exhaustive_structs, reason = "released")]
 pub struct FieldHeader {
     /// The field's number in its struct.
     pub id: i16,

@@ -8,7 +8,7 @@ use crate::support::{TestCluster, sqlite};
 use serde_json::json;
 use std::time::Duration;
 use tim_wire::Command;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 async fn connect(cluster: &TestCluster, provider: &Provider, user: &str, node: usize) -> Raw {
     let finished = sign_on(cluster, provider, user, json!({})).await;

@@ -6,7 +6,7 @@ use crate::support::messenger::request;
 use crate::support::provider::{Provider, text};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 const BY_EMAIL: &str = "account_claim = 'email'";
 

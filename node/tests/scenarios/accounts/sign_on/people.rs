@@ -8,7 +8,7 @@ use crate::support::provider::{Provider, text};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::extension::profile::{DEACTIVATED, HANDLE};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, TimUserBean};

@@ -10,7 +10,7 @@ use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::TimAuth;
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 const ADDRESS: &str = "alice@example.org";
 const BY_EMAIL: &str = "account_claim = 'email'";

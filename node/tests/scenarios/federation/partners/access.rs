@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::node::PARTNER_NOT_READY;
 use tim_catalogue::protocol::GUEST_UNCONFIRMED;
-use tim_wire::complete::{op, standby};
+use tim_wire::extension::{op, standby};
 use tim_wire::structs::operation::BURN;
 use tim_wire::{Command, Encoding, TimAuth};
 

@@ -14,8 +14,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tim_catalogue::protocol::{HOME_REPLACED, KEY_LOGIN_REFUSED, NOT_JOINED};
 use tim_federation::{Ed25519, JoinProof, Network};
-use tim_wire::complete::{hosting, op, standby};
 use tim_wire::extension::login::KEY_LOGIN;
+use tim_wire::extension::{hosting, op, standby};
 use tim_wire::{Command, Encoding, TimError};
 
 const CONFIG: &str = "[sessions]\nper_account_max = 10\n[limits]\nfailed_logins_per_address_per_minute = 0\n";

@@ -6,7 +6,7 @@ use crate::support::federation::{ALPHA, BETA, GAMMA};
 use crate::support::messenger::request;
 use std::time::Duration;
 use tim_test_support::push::{Push, PushReceiver};
-use tim_wire::complete::{TimRequest, op};
+use tim_wire::extension::{TimRequest, op};
 
 async fn next(receiver: &PushReceiver) -> Push {
     tokio::time::timeout(WAIT_TIMEOUT, receiver.next()).await.unwrap()

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tim_core::border::account::AccountRecord;
 use tim_proto::federation::v1::hosting_client::HostingClient;
 use tim_proto::federation::v1::{StandbyRequest, SyncAccountRequest};
-use tim_wire::complete::{op, standby};
+use tim_wire::extension::{op, standby};
 
 /// The control group has a database's new high-water mark within this time, so that its loss is a rewind.
 const MARK_SAVED: Duration = Duration::from_secs(15);

@@ -12,9 +12,8 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use tim_core::conversation::MAX_PINS;
-use tim_wire::complete::{TimRequest, TimResponse, op};
-use tim_wire::extension;
 use tim_wire::extension::message::{EDIT, REACTION_BYTES_MAX};
+use tim_wire::extension::{self, TimRequest, TimResponse, op};
 use tim_wire::frame::FLAG;
 use tim_wire::{Command, Encoding, TimAck, TimMessage, WireStruct as _};
 

@@ -87,7 +87,7 @@ async fn a_sign_on_survives_restarts_until_a_logout() {
     finish(&app, &provider, url, &provider.authenticate("alice"))
         .await
         .unwrap();
-    let logout = Box::pin(app.logout_complete(false, AMPLE_MILLIS)).await.unwrap();
+    let logout = Box::pin(app.logout_within(false, AMPLE_MILLIS)).await.unwrap();
     assert!(logout.device_removed);
     assert_eq!(
         query(&logout.provider_url.unwrap())["post_logout_redirect_uri"],

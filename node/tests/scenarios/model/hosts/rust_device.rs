@@ -12,7 +12,7 @@ use tim_client::encryption::{Content, DeviceStore, Encryption, Protection};
 use tim_client::messenger::{Chat, MessengerOptions};
 use tim_client::network::AddressLogin;
 use tim_client::{Credentials, Event, Events, Options};
-use tim_wire::complete::{TimHistoryItem, TimRequest, op};
+use tim_wire::extension::{TimHistoryItem, TimRequest, op};
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{TimNodes, TimRoomBean, TimUserBean};
 use tokio::sync::mpsc;
@@ -137,12 +137,7 @@ impl RustDevice {
                     op: op::CONVERSATIONS.to_owned(),
                     ..TimRequest::default()
                 };
-                let mut all = client
-                    .call_complete(request)
-                    .await?
-                    .conversations
-                    .into_iter()
-                    .flatten();
+                let mut all = client.call(request).await?.conversations.into_iter().flatten();
                 let found = all
                     .find(|one| one.room.as_deref() == Some(text(1)))
                     .unwrap_or_default();

@@ -13,7 +13,7 @@ use crate::support::rewind::{Snapshot, await_repaired};
 use crate::support::{TestCluster, eventually, http, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 use tim_wire::structs::{business, operation};
 use tim_wire::{Command, Encoding, IdScheme, TimAuth, TimMessage};
 

@@ -12,8 +12,8 @@ use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimRequest, TimResponse, op};
 use tim_wire::extension::mailbox::{TimMailbox, TimMailboxRequest, proof_message};
+use tim_wire::extension::{TimRequest, TimResponse, op};
 use tokio::time::{sleep, timeout};
 use voprf::{EvaluationElement, Group as _, Ristretto255, VoprfClient};
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::ops::Range;
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::complete::TimResponse;
+use tim_wire::extension::TimResponse;
 
 /// Sends a request of the owner of mailbox 0, which must succeed.
 async fn run(driver: &mut Driver, connection: Connection, op: Op, position: Option<Bytes>) -> TimResponse {

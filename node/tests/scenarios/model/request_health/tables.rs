@@ -13,7 +13,7 @@ use crate::support::messenger::{request, with_peer};
 use crate::support::raw::{self, Raw, auth};
 use crate::support::receiver::Receiver;
 use tim_test_support::push::PushReceiver;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::{Command, Encoding};
 
 /// The actors whose requests are lines of the table.

@@ -5,7 +5,7 @@ use crate::model::tenants::table::{Line, Route, SUBCOMMANDS, constants};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use tim_wire::Command;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/round-trips.md");
 const HEADER: &str =

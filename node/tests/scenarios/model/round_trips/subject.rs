@@ -16,8 +16,8 @@ use std::sync::Arc;
 use tim_federation::{ClusterId, Ed25519, Ed25519Key, JoinProof, Network, Signer as _};
 use tim_test_support::database::{Kind, PgBouncer, Server};
 use tim_test_support::push::PushReceiver;
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::mailbox::TimMailboxRequest;
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, Encoding};
 
 const DOMAIN: &str = "shop";

@@ -12,7 +12,7 @@ use crate::model::rules::Denial;
 use crate::model::subject::{Subject, Topology};
 use crate::support::raw::{self, DOMAIN, Raw};
 use serde_json::{Value, json};
-use tim_wire::complete::TimRequest;
+use tim_wire::extension::TimRequest;
 use tim_wire::{Command, Encoding, WireStruct};
 
 const OUTSIDE: &str = "bank";

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::collections::BTreeMap;
 use tim_wire::Command;
-use tim_wire::complete::{TimFetch, op};
+use tim_wire::extension::{TimFetch, op};
 
 /// The routes that begin so need no probe, because a tenant's token is refused on all of them.
 const CLUSTER_WIDE: [&str; 4] = [

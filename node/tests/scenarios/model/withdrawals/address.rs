@@ -11,7 +11,7 @@ use crate::support::provider::with_credential;
 use crate::support::raw::Raw;
 use tim_core::proof::Proof;
 use tim_federation::JoinProof;
-use tim_wire::complete::{TimRequest, hosting, op};
+use tim_wire::extension::{TimRequest, hosting, op};
 use tokio::time::sleep;
 
 impl User {

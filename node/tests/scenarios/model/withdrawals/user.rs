@@ -9,7 +9,7 @@ use crate::support::provider::{Cookie, text, with_credential};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use tim_core::proof::Proof;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::{TimAuth, Token};
 
 /// The device that the first sign-on to the console gets.

@@ -8,7 +8,7 @@ use crate::support::provider::{back_channel, step, text};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use tim_core::proof::Proof;
-use tim_wire::complete::{TimRequest, login, op};
+use tim_wire::extension::{TimRequest, login, op};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Way {

@@ -10,8 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
-use tim_app::complete::Event;
-use tim_app::{Config, ConversationId, Item, ItemState, Messenger, Options, Protection, Timeline};
+use tim_app::{Config, ConversationId, Event, Item, ItemState, Messenger, Options, Protection, Timeline};
 use tim_client::Credentials;
 use tim_test_support::fixture;
 use tim_wire::{Encoding, TimAuth};
@@ -305,7 +304,7 @@ async fn released_local_store_keeps_its_events_caches_and_queued_file() {
             outline(&his.snapshot().await.unwrap().items) == "handled cached queued"
         })
         .await;
-        let sent = his.snapshot_complete().await.unwrap().items.pop().unwrap();
+        let sent = his.snapshot().await.unwrap().items.pop().unwrap();
         assert_eq!(download(&cluster, &his, sent.mid).await, "queued");
         assert_eq!((sent.udtype, sent.data), (Some(7), Some(vec![1, 2])));
         vera.close().await;

@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_test_support::fixture;
 use tim_wire::TimAuth;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 /// The stored identities name this issuer.
 const ISSUER_ADDRESS: &str = "127.0.0.1:9381";

@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::path::Path;
 use tim_test_support::fixture;
 use tim_wire::TimAuth;
-use tim_wire::complete::{op, standby};
+use tim_wire::extension::{op, standby};
 
 /// Without `private_networks`, the cluster does not dial its partner's stored address.
 #[tim_macros::boxed]

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use std::path::Path;
 use tim_client::Credentials;
 use tim_test_support::fixture;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 use tim_wire::{Encoding, TimAuth};
 
 const CONFIG: &str = "[accounts]\nself_deletion = false\n[accounts.deletion]\nsettle_seconds = 2\n\

@@ -7,7 +7,7 @@ use crate::support::raw::Raw;
 use crate::support::{TestCluster, directory};
 use serde_json::{Value, json};
 use tim_core::feature::Feature;
-use tim_wire::complete::op;
+use tim_wire::extension::op;
 
 pub(super) struct Staff {
     provider: Provider,

@@ -9,7 +9,7 @@ use crate::support::raw::Raw;
 use crate::support::talking_room::TalkingRoom;
 use std::time::Duration;
 use tim_wire::Encoding;
-use tim_wire::complete::{TimConversation, TimRequest, op};
+use tim_wire::extension::{TimConversation, TimRequest, op};
 
 pub(super) struct Traffic {
     pairs: Vec<Pair>,

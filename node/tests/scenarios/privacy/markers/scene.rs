@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_test_support::push::PushReceiver;
-use tim_wire::complete::{TimRequest, login, op};
+use tim_wire::extension::{TimRequest, login, op};
 use tim_wire::frame::empty_client_frame;
 use tim_wire::{Command, Encoding, Field, ServerFrame, TimAck, TimAuth, WireStruct as _};
 

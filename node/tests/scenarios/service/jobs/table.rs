@@ -25,8 +25,8 @@ use tim_node_service::accounts::deletion;
 use tim_node_service::messenger::Chat;
 use tim_store::attachment::{Attachment, AttachmentState, Quota, Replication};
 use tim_wire::TimMessage;
-use tim_wire::complete::{TimRequest, op};
 use tim_wire::extension::message::ATTACHMENT;
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::operation::NORMAL;
 
 /// Declares a test for each row. A new kind of job does not compile without one.

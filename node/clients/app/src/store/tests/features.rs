@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::*;
-use crate::complete::Event;
 use crate::state::events::STORED_EVENTS_MAX;
 use crate::store::files::NewFile;
-use crate::{Attachment, Options, OutgoingFile};
+use crate::{Attachment, Event, Options, OutgoingFile};
 
 async fn search(messenger: &Messenger, text: &str, limit: u32, offset: u32) -> Vec<i64> {
     let found = messenger.search(text.into(), None, limit, offset).await.unwrap();
@@ -176,7 +175,7 @@ async fn suspended_messenger_hands_its_store_over_and_reads_it_again() {
 
     assert!(
         !service
-            .logout_complete(true, u32::MAX)
+            .logout_within(true, u32::MAX)
             .await
             .unwrap()
             .device_removed

@@ -9,10 +9,9 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use jsonwebtoken::{EncodingKey, Header};
 use serde_json::{Value, json};
-use tim_app::complete::{Conversation, Event, Item, Outgoing};
 use tim_app::{
-    Config, ConversationId, EncryptionStatus, Error, ItemState, Messenger, Options, OutgoingFile, Status,
-    Timeline, TokenError, TokenProvider,
+    Config, Conversation, ConversationId, EncryptionStatus, Error, Event, Item, ItemState, Messenger,
+    Options, Outgoing, OutgoingFile, Status, Timeline, TokenError, TokenProvider,
 };
 
 use super::script::plain;
@@ -129,8 +128,8 @@ impl RustApp {
             "fetch" => return Ok(json!(messenger.fetch(millis(&arguments[0])).await?)),
             "logout" => {
                 let options = &arguments[0];
-                let logout = messenger
-                    .logout_complete(options["discardUnsent"] == true, millis(&options["timeoutMs"]));
+                let logout =
+                    messenger.logout_within(options["discardUnsent"] == true, millis(&options["timeoutMs"]));
                 return Ok(json!({"deviceRemoved": logout.await?.device_removed}));
             }
             "timeline" | "send" | "edit" | "download" | "load-older" | "mark-read" | "cancel" => {
@@ -164,7 +163,7 @@ impl RustApp {
             "members" => json!(messenger.members(argument).await?),
             "list" => messenger
                 .conversations()
-                .snapshot_complete()
+                .snapshot()
                 .await?
                 .iter()
                 .map(entry)
@@ -204,13 +203,7 @@ async fn call_timeline(timeline: &Timeline, verb: &str, arguments: &Value) -> Re
     let third = &arguments[2];
     match verb {
         "timeline" => {
-            return Ok(timeline
-                .snapshot_complete()
-                .await?
-                .items
-                .iter()
-                .map(item)
-                .collect());
+            return Ok(timeline.snapshot().await?.items.iter().map(item).collect());
         }
         "send" => {
             let mut message = Outgoing::text(second);
@@ -221,7 +214,7 @@ async fn call_timeline(timeline: &Timeline, verb: &str, arguments: &Value) -> Re
                 path: path.to_owned(),
                 media_type: "application/octet-stream".to_owned(),
             });
-            return Ok(json!(timeline.send_complete(message).await?));
+            return Ok(json!(timeline.send(message).await?));
         }
         "edit" => return Ok(json!(timeline.edit(second.parse()?, plain(third)).await?)),
         "load-older" => return Ok(json!(timeline.load_older().await?)),

@@ -1,9 +1,7 @@
-//! The records of the interface with all their fields, and open to new ones. Methods that end in `_complete`
-//! use them.
+//! Conversations, timelines and events.
 //!
-//! The crate's root has them as version 0.4.0 released them. Python, Kotlin and Swift have only these, and no
-//! such suffix. A new field needs a default for the bindings and the store. A new variant would break `when`
-//! and `switch` there.
+//! A new field needs a default for the bindings and the store. A new variant breaks `match` in Rust, `when`
+//! in Kotlin and `switch` in Swift.
 
 use std::collections::HashMap;
 
@@ -17,7 +15,6 @@ use crate::{
 /// A notification for the whole app.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "generated bindings cannot hold a Box")]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum Event {
     /// The connection's state has changed.
@@ -55,7 +52,6 @@ pub enum Event {
 /// An entry of the conversation list.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Conversation {
     /// Its name.
@@ -127,7 +123,6 @@ pub struct Conversation {
 
 /// A change to the conversation list. Apply changes in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum ListChange {
     /// Insert an entry.
@@ -154,7 +149,6 @@ pub enum ListChange {
 /// A message in a timeline. `sender` and `id` identify it in all its states.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Item {
     /// The sender's account ID.
@@ -230,7 +224,6 @@ pub struct Item {
 
 /// The state of a timeline apart from its items.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct TimelineDetails {
     /// The accounts that are typing.
@@ -251,7 +244,6 @@ pub struct TimelineDetails {
 
 /// The content of a timeline.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct TimelineSnapshot {
     /// Oldest first.
@@ -262,7 +254,6 @@ pub struct TimelineSnapshot {
 
 /// A change to a timeline. Apply changes in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Enum))]
 pub enum TimelineChange {
     /// Insert an item.
@@ -291,9 +282,8 @@ pub enum TimelineChange {
     },
 }
 
-/// A message to send.
+/// A message to send. End a literal with `..Outgoing::default()`, because it may gain fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Outgoing {
     /// The text, which may be empty beside a file.
@@ -339,7 +329,6 @@ impl Outgoing {
 /// An account's public details.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
 pub struct Profile {
     /// The account's ID.
