@@ -1,4 +1,4 @@
-//! The feature levels and permissions that several features check.
+//! The permissions that several features check.
 
 pub(crate) mod addresses;
 mod direct;
@@ -13,7 +13,6 @@ use crate::error::Error;
 use crate::principal::Principal;
 use std::sync::Arc;
 use tim_core::conversation::{Rank, Refusal, Room, RoomMember, RoomOperation};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, RoomId, Seq};
 use tim_core::placement;
 use tim_node_runtime::change_feed::Changes;
@@ -43,35 +42,6 @@ impl AccessControl {
             shared_rooms: reach::shared_rooms(),
             known_rooms: reach::known_rooms(),
         }
-    }
-
-    /// Fails until the cluster's feature level enables the messenger. It does no I/O.
-    pub fn require_messenger(&self) -> Result<(), Error> {
-        self.require_feature(Feature::Messenger)
-    }
-
-    /// Fails until the cluster's feature level enables encryption and push. It does no I/O.
-    pub fn require_privacy(&self) -> Result<(), Error> {
-        self.require_feature(Feature::Privacy)
-    }
-
-    pub(crate) fn require_feature(&self, feature: Feature) -> Result<(), Error> {
-        if self.runtime.databases.store().features().enables(feature) {
-            Ok(())
-        } else {
-            Err(Error::FeatureLevelTooLow(feature.level()))
-        }
-    }
-
-    /// Guards invitations, links, pins, announcement rooms and the removal of reactions. They share a feature
-    /// level, and addresses cannot use them. `operation` is a noun phrase.
-    pub(crate) fn require_local_extension(
-        &self,
-        principal: &Principal,
-        operation: &'static str,
-    ) -> Result<(), Error> {
-        self.require_feature(Feature::Invitations)?;
-        self.accounts.refuse_address(&principal.account, operation)
     }
 
     /// Returns a room to a manager or the system. The home decides; this check keeps other accounts out of

@@ -17,7 +17,6 @@ use tim_core::conversation::{
     Declaration, MAX_PROFILE_BYTES, Room, RoomBody as _, RoomChange, RoomCreation, RoomOperation,
     RoomProfile, Standing,
 };
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
 use tim_store::{AccountPosition, AccountRow};
@@ -58,7 +57,6 @@ impl Service {
         mut members: Option<Vec<AccountId>>,
         member_names: &BTreeMap<AccountId, String>,
     ) -> Result<DeclaredRoom, Error> {
-        self.access.require_feature(Feature::DeclaredRooms)?;
         self.accounts.users.refuse_room_changes()?;
         let tenant = &declaration.tenant;
         require_listed(&self.runtime.config, tenant.as_str())?;

@@ -11,7 +11,6 @@ pub use reasons::Explanation;
 
 use tim_catalogue::{Cause, Report, node, protocol, storage};
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
-use tim_core::feature::FeatureLevel;
 use tim_core::rate::RateLimited;
 use tim_node_runtime::metrics::Metrics;
 use tim_wire::ErrorCode;
@@ -94,8 +93,6 @@ pub enum Error {
     /// With the account that has no key record: "the caller" or "the peer".
     #[error("{0} has not set up encryption; it must store its keys with putKeys first")]
     EncryptionNotSetUp(&'static str),
-    #[error("this operation needs feature level {}, which the cluster has not activated", .0.0)]
-    FeatureLevelTooLow(FeatureLevel),
     #[error("the account is blocked until {} (Unix seconds)", .until_ms / 1_000)]
     Banned { until_ms: i64 },
     #[error(
@@ -173,7 +170,6 @@ impl Error {
     pub fn cause(&self) -> Option<&'static Cause> {
         Some(match self {
             Self::Invalid(_) | Self::InvalidId(_) | Self::RoomNotNamed => &protocol::INVALID_FIELD,
-            Self::FeatureLevelTooLow(_) => &protocol::FEATURE_LEVEL_TOO_LOW,
             Self::Attachment(error) => error.cause(),
             Self::Network(error) => error.cause(),
             Self::Refused(refused) => refused.cause,

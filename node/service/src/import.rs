@@ -18,7 +18,6 @@ use resolver::{References, Resolver, Stop};
 use state::State;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
-use tim_core::feature::Feature;
 use tim_import_format::{BatchResult, Mode, Options, Outcome, Record};
 use tim_node_runtime::Runtime;
 use tim_wire::ErrorCode;
@@ -71,8 +70,7 @@ impl Importer {
                 detail,
             ));
         }
-        // The unread range of an import follows these fields in a member state.
-        self.access.require_feature(Feature::PersonalViews)
+        Ok(())
     }
 
     /// Imports, validates or compares JSON Lines. The caller holds the permit of [`Self::admit_import`].

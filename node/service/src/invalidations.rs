@@ -67,11 +67,9 @@ impl AccountInvalidations {
         Self(shared)
     }
 
-    /// Returns the changes since the last call. Without the journal, that is every account.
-    pub(crate) fn take(&self, runtime: &Runtime) -> InvalidatedAccounts {
-        let mut accounts = std::mem::take(&mut *self.0.lock());
-        accounts.is_all |= !runtime.journal.is_active();
-        accounts
+    /// Returns the changes since the last call.
+    pub(crate) fn take(&self) -> InvalidatedAccounts {
+        std::mem::take(&mut *self.0.lock())
     }
 }
 

@@ -19,7 +19,6 @@ use readers::Readers;
 use std::sync::Arc;
 use subscribers::Subscribers;
 use tim_cluster::membership::MemberState;
-use tim_core::feature::Feature;
 use tim_core::mailbox::{Context, DAY_SECONDS, Limits};
 use tim_node_runtime::session::SessionTable;
 use tim_node_runtime::{Runtime, clock};
@@ -70,15 +69,6 @@ impl Mailboxes {
         tokio::join!(announce::run(&self), expiry::run(&self));
     }
 
-    /// Returns whether the cluster's feature level allows mailboxes to exist.
-    pub fn may_exist(&self) -> bool {
-        self.runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::Mailboxes)
-    }
-
     /// Returns the open connections, so that a drain can close them like sessions.
     pub fn connections(&self) -> &SessionTable {
         &self.admission.table
@@ -109,10 +99,9 @@ impl Mailboxes {
     }
 
     fn require_enabled(&self) -> Result<(), Error> {
-        match (self.runtime.config.mailboxes.enabled, self.may_exist()) {
-            (true, true) => Ok(()),
-            (false, _) => Err(errors::disabled("mailboxes.enabled is false")),
-            (_, false) => Err(errors::disabled("the cluster has not activated feature level 3")),
+        if !self.runtime.config.mailboxes.enabled {
+            return Err(errors::disabled("mailboxes.enabled is false"));
         }
+        Ok(())
     }
 }

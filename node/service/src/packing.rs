@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::jobs::{self, Job, Kind, PackedHistory, Pass, Run, Schedule, Stopped};
 use tim_node_runtime::{Runtime, clock};
@@ -58,8 +57,6 @@ impl Tallies {
         let store = runtime.databases.store();
         let obstacle = if store.topology().is_some() {
             "a cluster with several data centres packs nothing"
-        } else if !store.features().enables(Feature::PackedHistory) {
-            "packing begins at feature level 7"
         } else {
             ""
         };
@@ -102,10 +99,9 @@ impl Job for Packing {
         self.scan(run)
     }
 
-    /// A new feature level can allow packing, and a new map changes the counts. Both only rise.
+    /// A new map changes the counts.
     fn trigger(&self) -> u64 {
-        let databases = &self.runtime.databases;
-        u64::from(databases.store().features().level().0) + databases.map().version()
+        self.runtime.databases.map().version()
     }
 }
 

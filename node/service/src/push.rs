@@ -21,7 +21,6 @@ use std::time::Duration;
 use tim_catalogue::{Report, configuration, node as causes};
 use tim_config::reloaded::TRIAL_INTERVAL;
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::push::Provider;
 use tim_core::tenant::Tenant;
@@ -186,12 +185,6 @@ impl Push {
 
     fn is_enabled(&self) -> bool {
         !self.providers.is_empty()
-            && self
-                .runtime
-                .databases
-                .store()
-                .features()
-                .enables(Feature::Privacy)
     }
 
     /// Returns the health of each provider, for all apps.

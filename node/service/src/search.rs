@@ -18,7 +18,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::conversation::Refusal;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid, Seq};
 use tim_core::inbox::search::{Cursor, Position, Search as Merge, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
@@ -124,7 +123,6 @@ impl Search {
         limit: u32,
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
-        self.access.require_feature(Feature::Reminders)?;
         self.find(principal, (chat, None), token, limit, bytes_max).await
     }
 

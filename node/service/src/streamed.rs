@@ -30,7 +30,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::node::DRAINING;
-use tim_core::feature::Feature;
 use tim_core::id::Mid;
 use tim_core::rate::{Meter, Rate};
 use tim_core::streamed::{Config, Ending};
@@ -80,7 +79,6 @@ impl Streams {
     /// Opens a stream, if the principal may send a plain message to the conversation.
     #[crate::boxed]
     pub async fn start_message(self: Arc<Self>, from: Principal, start: Start) -> Result<Writer, Error> {
-        self.access.require_feature(Feature::StreamedMessages)?;
         self.accounts
             .refuse_address(&from.account, "a streamed message")?;
         self.access.admit_chat(&from, &start.chat).await?;

@@ -386,7 +386,7 @@ impl Live {
         let edge = batch.edge;
         let oldest = self.core.oldest_unconfirmed();
         self.follow_rewind(batch);
-        self.core.set_journaled(edge.runtime.journal.is_active());
+        self.core.set_journaled(true);
         let mut effects = match &first {
             Event::Pushed { entries, .. } => Vec::with_capacity(entries.len()),
             _ => Vec::new(),

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration::INDEX_INCOMPLETE;
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
@@ -28,13 +27,7 @@ impl Job for Backfill<'_> {
     }
 
     fn may_run(&self, _: &DatabaseName) -> bool {
-        let is_ours = self.is_wanted || self.account_index.runtime.owns(Duty::AccountIndex);
-        is_ours
-            && self
-                .account_index
-                .access
-                .require_feature(Feature::AccountIndex)
-                .is_ok()
+        self.is_wanted || self.account_index.runtime.owns(Duty::AccountIndex)
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
@@ -99,7 +92,6 @@ impl AccountIndex {
 
     /// Describes the work that remains, if any does.
     async fn step(&self, with_rooms: bool) -> Result<Option<String>, Error> {
-        self.access.require_feature(Feature::AccountIndex)?;
         let percent = self.runtime.databases.advance_index().await?;
         if percent < 100 {
             return Ok(Some(format!("{percent} % of the accounts and rooms are indexed")));

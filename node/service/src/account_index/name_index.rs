@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::name_search;
 use tim_core::placement::SLOT_COUNT;
@@ -21,7 +20,7 @@ use tokio::time::sleep;
 const END: Slot = Slot(SLOT_COUNT);
 /// The subjects of one transaction. Each can have a profile of 64 KiB.
 const BATCH: usize = 100;
-/// How soon a node notices that it has the feature level.
+/// The pause before another attempt to begin the first pass.
 const POLL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
 /// The interval while no tenant has the directory, and the job can only have terms to delete.
@@ -51,9 +50,6 @@ impl AccountIndex {
     /// Runs until the process ends.
     #[crate::boxed]
     pub async fn maintain_names(self: Arc<Self>) {
-        while self.access.require_feature(Feature::NameIndex).is_err() {
-            sleep(POLL).await;
-        }
         while !matches!(self.begin_due_pass(true).await, Ok(true)) {
             sleep(POLL).await;
         }

@@ -12,7 +12,6 @@ use tim_catalogue::Report;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_core::border::account::profile;
 use tim_core::conversation::{Relation, Side};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Slot};
 use tim_core::name_search::{self, Bearer, NameQuery};
 use tim_core::placement::{self, SLOT_COUNT};
@@ -105,7 +104,7 @@ impl AccountIndex {
             let detail = "the directory is disabled (directory.enabled): ask an administrator to enable it";
             return Err(Error::refused(ErrorCode::Interface, &REFUSED_BY_A_RULE, detail));
         }
-        self.access.require_feature(Feature::NameIndex)
+        Ok(())
     }
 
     /// Returns a page of a user's search, and whether the index has every name.

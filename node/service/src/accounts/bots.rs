@@ -6,7 +6,6 @@ use super::records::is_bot;
 use super::{Accounts, verification};
 use crate::error::Error;
 use tim_core::border::account::profile::{MAX_BYTES, differ};
-use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::{Account, BOT_CREDENTIAL, Created};
@@ -27,10 +26,6 @@ impl Accounts {
         begun_ms: Option<i64>,
     ) -> Result<(AccountId, Issued), Error> {
         self.users.refuse_changes()?;
-        let features = self.runtime.databases.store().features();
-        if !features.enables(Feature::Credentials) {
-            return Err(Error::FeatureLevelTooLow(Feature::Credentials.level()));
-        }
         let auth = TimAuth {
             name: Some(name),
             pwd: Some(BOT_CREDENTIAL.to_owned()),

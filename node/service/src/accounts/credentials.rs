@@ -25,7 +25,6 @@ use std::sync::Arc;
 use tim_catalogue::{node, protocol};
 use tim_core::device::DeviceList;
 use tim_core::device::credential::{Credential, Lookup, Purpose};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::proof::Proof;
 use tim_node_runtime::{Runtime, clock, random};
@@ -153,15 +152,6 @@ impl Credentials {
         device: &str,
         seconds: u64,
     ) -> Result<Issued, Error> {
-        if !self
-            .runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::Credentials)
-        {
-            return Err(Error::FeatureLevelTooLow(Feature::Credentials.level()));
-        }
         refuse_address(&self.runtime, account, "a bot credential")?;
         if !(1..=LIFETIME_SECONDS_MAX).contains(&seconds) {
             let detail = format!("seconds: {seconds}; must be 1 to {LIFETIME_SECONDS_MAX}");

@@ -3,7 +3,6 @@
 
 use super::addresses::{OwnerState, owner_state};
 use super::device_lists::Ownership;
-use super::features::stores_origins;
 use super::grants::Basis;
 use super::named_devices::{LoginDevice, is_unwritable, was_removed_since};
 use super::origins::is_unrevoked;
@@ -53,7 +52,7 @@ impl DerivedLogin {
         }
         let login = match origin {
             Some(login) => login,
-            // An administrator or an older node has issued the token.
+            // An administrator has issued the token, or it is stored in a format without an origin.
             None => {
                 let stamp = stamps::current_stamp(&accounts.runtime, &ownership.owner).await?;
                 OwnerLogin {
@@ -99,7 +98,7 @@ impl DerivedLogin {
             }
         };
         if let Some((id, devices)) = device.explicit()
-            && accounts.origins.is_unrecorded(devices, id, &self.login)
+            && !devices.has_origin(id, &self.login, clock::wall_ms())
         {
             match accounts.origins.record(address, id, &self.login).await {
                 // The request for a standby credential records it too.
@@ -172,7 +171,6 @@ impl Accounts {
             };
             match self.check_origin(&ownership, class, &origin).await? {
                 Verdict::Holds(next_check_ms) => due_ms.extend(next_check_ms),
-                _ if !stores_origins(&self.runtime) => {}
                 Verdict::IsInUse => {
                     let renew = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
                         list.renew_origin(id, &origin, clock::wall_ms());

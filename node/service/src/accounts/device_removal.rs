@@ -2,7 +2,6 @@
 
 use super::Accounts;
 use super::device_lists::{Ownership, log_out_removed};
-use super::features::stores_origins;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_core::device::DeviceList;
@@ -45,11 +44,7 @@ impl Accounts {
     #[crate::boxed]
     pub(super) async fn align_devices(&self, ownership: &Ownership) -> Result<(), Error> {
         let (owner, address) = ownership.lists(&self.runtime).await?;
-        let removals = if stores_origins(&self.runtime) {
-            Removals::outstanding(&owner, &address)
-        } else {
-            Removals::derived(&owner, &address)
-        };
+        let removals = Removals::outstanding(&owner, &address);
         self.remove_from_both(ownership, &removals, &ownership.owner, None)
             .await
     }

@@ -9,7 +9,6 @@ use crate::error::Error;
 use crate::tenants::limits::require_listed;
 use tim_catalogue::administration::{NO_SUCH_INVITATION_CODE, TOO_MANY_INVITATION_CODES};
 use tim_catalogue::protocol::{INVITATION_CODE_BUSY, INVITATION_CODE_INVALID};
-use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_core::invitation_code::{CODES_MAX, Code, CodeHash, Codes, Refusal, Reservation, new_code};
 use tim_core::tenant::Tenant;
@@ -93,16 +92,6 @@ impl Accounts {
     }
 
     fn admit_tenant_code(&self, tenant: &Tenant) -> Result<(), Error> {
-        // An older node would refuse the code, and count a failed login.
-        if !self
-            .runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::TenantCodes)
-        {
-            return Err(Error::FeatureLevelTooLow(Feature::TenantCodes.level()));
-        }
         if tenant.as_str().len() > CREDENTIAL_BYTES_MAX {
             return Err(parameters(&format!(
                 "domain: longer than {CREDENTIAL_BYTES_MAX} bytes"

@@ -2,7 +2,6 @@
 
 use super::authenticated::Authenticated;
 use super::callback::Callback;
-use super::features::stores_sign_ons;
 use super::jwt::{self, Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused};
 use super::passwords::flags;
 use super::requester::{LoginLimits, Secret};
@@ -186,7 +185,7 @@ impl JwtLogins {
     #[crate::boxed]
     pub(super) async fn has_revocable_jwts(&self, account: &AccountId) -> Result<bool, Error> {
         let runtime = &self.runtime;
-        if !runtime.config.revokes_authentications() || !stores_sign_ons(runtime) {
+        if !runtime.config.revokes_authentications() {
             return Ok(false);
         }
         let tenant = tenant_of(runtime, account).await?.unwrap_or_default();

@@ -6,7 +6,6 @@
 use super::addresses::{OwnerState, owner_state};
 use super::authenticated::{Authenticated, credential_of};
 use super::device_lists::Ownership;
-use super::features::stores_origins;
 use super::grants::Basis;
 use super::named_devices::LoginDevice;
 use super::records::is_bot;
@@ -50,8 +49,7 @@ impl Accounts {
     pub(crate) async fn allows_key_login(&self, host: &Host) -> Result<bool, Report> {
         let databases = &self.runtime.databases;
         let address = host.record.address.account();
-        let is_valid = stores_origins(&self.runtime)
-            && owner_state(&self.runtime, &address).await? == OwnerState::Valid
+        let is_valid = owner_state(&self.runtime, &address).await? == OwnerState::Valid
             && databases.blocked_until(&address).await?.is_none();
         let Some(owner) = host.account().filter(|_| is_valid) else {
             let guest = host.guest().filter(|_| is_valid);

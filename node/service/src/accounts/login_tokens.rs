@@ -104,7 +104,7 @@ impl LoginTokens {
         let account = AccountId::new(&owner.node).map_err(|_| Error::WrongToken)?;
         if self.users.are_external() {
             let usable = match (state.stamp, &state.holder) {
-                // Older nodes issue tokens without a stamp, and without creating the row.
+                // A token in the stored format without a stamp may predate the row.
                 (None, _) => self.records.ensure(&account).await?,
                 // The external system may have removed the user since the first login.
                 (Some(_), Some(_)) => self.records.exists(&account).await?,

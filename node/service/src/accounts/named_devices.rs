@@ -9,7 +9,6 @@ use tim_catalogue::Report;
 use tim_catalogue::storage::{DISK_FULL, READ_ONLY};
 use tim_config::Cursors;
 use tim_core::device::{self, Constraints, DeviceList, Identity};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::proof::Proof;
 use tim_node_runtime::databases::token_record::named_device;
@@ -40,15 +39,13 @@ impl LoginDevice {
     pub(super) async fn of(runtime: &Runtime, account: &AccountId, auth: &TimAuth) -> Result<Self, Error> {
         let termtyp = DeviceClass(auth.termtyp.unwrap_or(0));
         let resource = auth.resource.as_deref();
-        let is_enabled = runtime.databases.store().features().enables(Feature::Messenger);
         let is_per_device = runtime.config.sessions.cursors == Cursors::PerDevice;
         let id = named_device(auth);
         let identity = match id {
-            Some(_) if !is_enabled => return Err(Error::FeatureLevelTooLow(Feature::Messenger.level())),
             Some(id) => Identity::explicit(id, termtyp, resource)
                 .ok_or_else(|| invalid_id("extend[\"tim.device\"]"))?,
-            None if is_enabled && is_per_device => Identity::implicit(termtyp, resource),
-            None if is_enabled && device::may_be_named(termtyp) => Identity::implicit(termtyp, None),
+            None if is_per_device => Identity::implicit(termtyp, resource),
+            None if device::may_be_named(termtyp) => Identity::implicit(termtyp, None),
             None => return Ok(Self::Unnamed(termtyp)),
         };
         let list = runtime.databases.device_list(account).await?;
@@ -112,9 +109,7 @@ impl LoginDevice {
         let Self::Named { list, .. } = self else {
             return None;
         };
-        // Below that level, a removal leaves no stamp.
-        let has_stamps = runtime.databases.store().features().enables(Feature::Credentials);
-        let is_tracked = has_stamps && runtime.session_cursors.of(class) == class;
+        let is_tracked = runtime.session_cursors.of(class) == class;
         Some(LocalStore::new(class, list.cursor_stamp(class), is_tracked))
     }
 

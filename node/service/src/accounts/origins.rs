@@ -4,7 +4,6 @@
 //! [`Origins::confirm`].
 
 use super::credentials::Credentials;
-use super::features::stores_origins;
 use super::grants::Grants;
 use super::records::Records;
 use super::sign_on::{SignOn, SignedOn};
@@ -111,11 +110,6 @@ impl Origins {
             // None of these opens a session that may request an address's token.
             Proof::Bot | Proof::Address | Proof::Standby | Proof::Console => Err(Error::WrongToken),
         }
-    }
-
-    /// Returns whether a device's session needs [`Self::record`].
-    pub(super) fn is_unrecorded(&self, devices: &DeviceList, id: &str, login: &OwnerLogin) -> bool {
-        stores_origins(&self.runtime) && !devices.has_origin(id, login, clock::wall_ms())
     }
 
     /// Records the confirmed login behind a device's session. Returns the address's devices afterwards.

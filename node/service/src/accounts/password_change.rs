@@ -9,7 +9,6 @@ use super::{Accounts, Requester, imported, stamps};
 use crate::error::Error;
 use crate::withdrawal;
 use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, SessionId};
 use tim_node_runtime::clock;
 use tim_store::Account;
@@ -47,10 +46,6 @@ impl Accounts {
     /// As [`Self::set_password`], and clients then ask the user to replace the password.
     #[crate::boxed]
     pub async fn set_temporary_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
-        let feature = Feature::TemporaryPasswords;
-        if !self.runtime.databases.store().features().enables(feature) {
-            return Err(Error::FeatureLevelTooLow(feature.level()));
-        }
         if new.chars().count() < TEMPORARY_CHARACTERS_MIN {
             return Err(parameters(&format!(
                 "password: too short; a temporary one needs at least {TEMPORARY_CHARACTERS_MIN} characters"

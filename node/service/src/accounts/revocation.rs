@@ -92,7 +92,7 @@ impl Checks {
             accounts.existing.forget_all();
             self.is_rewound = true;
         }
-        let mut invalidated = self.invalidations.take(&accounts.runtime);
+        let mut invalidated = self.invalidations.take();
         invalidated.is_all |= self.is_rewound || self.round.is_multiple_of(FULL_CHECK_EVERY);
         // An address also depends on its host row and its owner.
         let mut sessions = accounts

@@ -119,8 +119,7 @@ impl Repairing {
                 scan.repair_page(&self.accounts, run).await?;
             } else if run.has_skipped() {
                 // Until a skipped account is handled, another person could register its ID and read its
-                // conversations. So the repair stays pending. The second stage waits too: below feature level
-                // 4, a reservation can start a deletion, which would miss a conversation that is not listed.
+                // conversations. So the repair stays pending.
                 return Ok(());
             } else if scan.stage == Stage::Lists && scan.has_lost_accounts {
                 scan.stage = Stage::LostAccounts;

@@ -1,6 +1,5 @@
 //! An account's security stamp, whose rise revokes everything that was granted under a lower one.
 
-use super::features::stores_sign_ons;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
@@ -25,7 +24,7 @@ pub(super) async fn current_stamp(
 /// stamp, so that a concurrent sign-on is either refused or revoked.
 #[crate::boxed]
 pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
-    if runtime.config.revokes_authentications() && stores_sign_ons(runtime) {
+    if runtime.config.revokes_authentications() {
         let require = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
             list.sign_ons.require_authentication(clock::wall_ms())
         };

@@ -5,7 +5,6 @@
 
 use super::addresses::is_overdue;
 use super::authenticated::Authenticated;
-use super::features::stores_origins;
 use super::grants::Basis;
 use super::origins::Origins;
 use super::requester::{LoginLimits, Secret};
@@ -109,7 +108,7 @@ pub(crate) async fn issue(
     let id = device.id.clone();
     // Only a recorded origin can end the credential later.
     if let Some(Basis::Owner { owner, login }) = principal.session.and_then(|session| grants.basis(session))
-        && origins.is_unrecorded(&devices, &id, &login)
+        && !devices.has_origin(&id, &login, clock::wall_ms())
     {
         origins.confirm(&owner, &login).await?;
         devices = origins.record(&principal.account, &id, &login).await?;
@@ -120,7 +119,7 @@ pub(crate) async fn issue(
 
 /// Fails if what this cluster knows of a guest may be outdated. The device then keeps its credential.
 pub(super) fn require_confirmation(runtime: &Runtime, guest: &Guest) -> Result<(), Error> {
-    let detail = if stores_origins(runtime) && guest.confirmation.epoch != runtime.databases.rewind_epoch() {
+    let detail = if guest.confirmation.epoch != runtime.databases.rewind_epoch() {
         "this standby was restored; retry in a few seconds"
     } else if is_overdue(guest) {
         "the home is down for longer than it allows; retry when it is back"

@@ -25,7 +25,7 @@ pub(crate) fn validate(key: &str, list: &str) -> Result<(), Error> {
     )))
 }
 
-/// Returns the valid mentions of a stored message or edit. An older node may have stored any value.
+/// Returns the valid mentions of a stored message or edit. Old entries may hold any value.
 pub(crate) fn mentioned_by(entry: &Entry) -> Option<Mentioned> {
     let key = match entry.kind {
         EntryKind::Message | EntryKind::RoomMessage => MENTIONS,

@@ -2,7 +2,6 @@
 
 use super::Error;
 use tim_catalogue::{Cause, protocol};
-use tim_core::feature::Feature;
 
 /// Each message names the cause and the remedy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -48,7 +47,6 @@ impl From<tim_node_network::Error> for Error {
         use tim_node_network::Error as Failure;
         match error {
             Failure::Invitation(_) => Self::Invalid(format!("request.peer: {error}")),
-            Failure::Inactive => Self::FeatureLevelTooLow(Feature::Federation.level()),
             Failure::Storage(report) => report.into(),
             _ => Self::Unavailable(&protocol::ADDRESS_UNAVAILABLE, error.to_string()),
         }

@@ -55,7 +55,6 @@ impl Error {
             | Self::DeletionNotConfirmed
             | Self::KeysChanged
             | Self::EncryptionNotSetUp(_)
-            | Self::FeatureLevelTooLow(_)
             | Self::Banned { .. }
             | Self::TooLarge { .. }
             | Self::RateLimited { .. }

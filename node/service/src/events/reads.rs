@@ -7,7 +7,7 @@ use crate::send::audience::SMALL_ROOM_MEMBERS_MAX;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::id::{AccountId, Mid, RoomId};
+use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::shares_receipts;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
@@ -96,24 +96,13 @@ pub(super) async fn send_events(events: &Events) {
             }
         }
         for ((room, viewers), receipts) in rooms {
-            send_to_room(runtime, &room, &viewers, &receipts);
+            runtime.send_event(viewers, &outgoing(&in_room(read_event(&receipts), &room)));
         }
         if runtime.databases.request_load.is_busy() {
             tokio::time::sleep(GATHER_FOR).await;
         } else {
             tokio::task::yield_now().await;
         }
-    }
-}
-
-fn send_to_room(runtime: &Arc<Runtime>, room: &RoomId, viewers: &Arc<[AccountId]>, receipts: &[TimReceipt]) {
-    // An older node, which another data centre may run too, cannot split a batch.
-    let together = if runtime.can_fan_out() { receipts.len() } else { 1 };
-    for receipts in receipts.chunks(together) {
-        runtime.send_event(
-            Arc::clone(viewers),
-            &outgoing(&in_room(read_event(receipts), room)),
-        );
     }
 }
 

@@ -21,7 +21,6 @@ use tim_core::conversation::{
     Declaration, MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile,
 };
 use tim_core::device::sign_on::Identity;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -152,14 +151,6 @@ impl<'a> Batch<'a> {
 
     /// Checks the record of a line. An account gets its outcome at once, and the others in [`Self::finish`].
     pub(super) async fn add(&mut self, index: usize, record: Record) -> Result<(), Error> {
-        if matches!(&record, Record::Member(member) if member.muted_until.is_some())
-            || matches!(&record, Record::Message(message) if message.edited_at.is_some())
-        {
-            self.importer.access.require_feature(Feature::ImportedViews)?;
-        }
-        if matches!(&record, Record::Room(room) if room.declared) {
-            self.importer.access.require_feature(Feature::DeclaredRooms)?;
-        }
         let mut references = References::default();
         let line = (index, &mut references);
         let added = match record {

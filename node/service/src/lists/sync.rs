@@ -10,7 +10,6 @@ use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Summary, Token};
 use tim_node_runtime::change_feed::Changes;
@@ -46,21 +45,18 @@ impl Lists {
     pub async fn conversations(&self, principal: &Principal, query: Query<'_>) -> Result<TimResponse, Error> {
         let account = &principal.account;
         let held = self.handles.resolve(account, query.token.unwrap_or_default())?;
-        let shortens = query.wants_short_token
-            && self
-                .runtime
-                .databases
-                .store()
-                .features()
-                .enables(Feature::TokenSuffixes);
-        let reserved = if shortens { tokens::OVERHEAD_BYTES } else { 0 };
+        let reserved = if query.wants_short_token {
+            tokens::OVERHEAD_BYTES
+        } else {
+            0
+        };
         let resolved = Query {
             token: Some(&*held.text),
             bytes_max: query.bytes_max.saturating_sub(reserved),
             ..query
         };
         let mut response = self.sync(principal, resolved).await?;
-        if shortens {
+        if query.wants_short_token {
             let frame_bytes_max = self.runtime.config.limits.frame_bytes_max as usize;
             self.handles
                 .shorten(account, &held, &mut response, frame_bytes_max)?;

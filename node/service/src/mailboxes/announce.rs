@@ -1,8 +1,7 @@
 //! Announces changed mailboxes to the nodes of their subscribers, which register with each mailbox's owner
 //! node.
 //!
-//! Anything here may be lost, because the journal reveals the change too. Below feature level 4, every node
-//! gets every change.
+//! Anything here may be lost, because the journal reveals the change too.
 
 use super::Mailboxes;
 use bytes::Bytes;
@@ -97,9 +96,10 @@ impl Mailboxes {
             let view = runtime.view.load_full();
             for id in changed.into_keys() {
                 self.subscribers.notify(id);
-                match owner(&id, &view).filter(|_| runtime.journal.is_active()) {
+                match owner(&id, &view) {
                     Some(owner) if *owner == runtime.name => self.forward(id, owner),
                     Some(owner) => self.queue(owner, id, |notice| notice.is_changed = true),
+                    // No node serves, but draining ones may have subscribers.
                     None => {
                         for node in view.with_sessions().filter(|node| **node != runtime.name) {
                             self.queue(node, id, |notice| notice.wakes = true);
@@ -115,7 +115,7 @@ impl Mailboxes {
         loop {
             let ids = self.subscribers.registrations.take().await;
             let view = runtime.view.load_full();
-            for id in ids.into_keys().filter(|_| runtime.journal.is_active()) {
+            for id in ids.into_keys() {
                 if let Some(owner) = owner(&id, &view).filter(|owner| **owner != runtime.name) {
                     let is_registered = Some(self.subscribers.contains(id));
                     self.queue(owner, id, |notice| notice.is_registered = is_registered);
@@ -138,7 +138,7 @@ impl Mailboxes {
         let runtime = &self.runtime;
         let view = runtime.view.load_full();
         self.send_queues.lock().retain(&view);
-        if !runtime.journal.is_active() || Arc::ptr_eq(&view, previous) {
+        if Arc::ptr_eq(&view, previous) {
             return Ok(());
         }
         self.readers

@@ -33,7 +33,7 @@ impl Job for Mailboxes {
 
     fn may_run(&self, database: &DatabaseName) -> bool {
         // A data centre that is catching up may not know of a mailbox's latest use.
-        self.may_exist() && self.runtime.takes_logins() && self.runtime.owns(Duty::MailboxExpiry(database))
+        self.runtime.takes_logins() && self.runtime.owns(Duty::MailboxExpiry(database))
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {

@@ -105,8 +105,7 @@ impl Subscriptions {
             self.check.as_mut().reset(after(CHECK_MS));
             changed.extend(self.inbox.take_doubtful());
             let today = mailboxes.context().today;
-            if std::mem::replace(&mut self.read_day, today) != today || !mailboxes.runtime.journal.is_active()
-            {
+            if std::mem::replace(&mut self.read_day, today) != today {
                 changed.extend(self.all.keys());
             }
         }

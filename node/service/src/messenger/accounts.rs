@@ -2,7 +2,7 @@
 //!
 //! It also declares the operations of a mailbox connection, which spend those tokens.
 
-use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::Requester;
 use crate::error::Error;
 use crate::fields::required;
@@ -21,14 +21,11 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::FIND_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(
-            require_credentials,
-            |fields| {
-                let name = required(fields.name.clone(), "name")?;
-                let domain = fields.domain.clone();
-                Ok(Self::Find { name, domain })
-            },
-        ),
+        declare(op::FIND_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+            let name = required(fields.name.clone(), "name")?;
+            let domain = fields.domain.clone();
+            Ok(Self::Find { name, domain })
+        }),
         declare(op::MAILBOX_TOKENS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
             let blinded = fields.mailbox.as_ref().and_then(|given| given.blinded.clone());
             let blinded = blinded.unwrap_or_default();
@@ -75,7 +72,6 @@ impl Service {
         requester: Requester,
         request: &TimRequest,
     ) -> Result<TimResponse, Error> {
-        self.access.require_privacy()?;
         let password = required(request.password.as_deref(), "password")?;
         let name = request.name.as_deref();
         self.accounts

@@ -3,7 +3,7 @@
 mod resume;
 mod revocation;
 
-use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::access::Access;
 use crate::attachments::description::{file_name, media_type};
 use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
@@ -18,7 +18,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::future::{OptionFuture, join};
 use serde::{Deserialize, Serialize};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid, RoomId};
 use tim_core::placement;
 use tim_federation::{Address, Conversation, RoomName};
@@ -64,15 +63,12 @@ impl Handler for Request {
         }),
         declare(op::DOWNLOAD, Exclusive, BotsToo, NoFetch, NotAMember)
             .decode(|fields| Ok(Self::Download(fields.chat()?, fields.mid()?))),
-        declare(op::COPY_ATTACHMENT, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(
-            require_credentials,
-            |fields| {
-                let source = fields.chat()?;
-                let target = target(fields)?;
-                let mid = fields.mid()?;
-                Ok(Self::Copy { source, mid, target })
-            },
-        ),
+        declare(op::COPY_ATTACHMENT, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+            let source = fields.chat()?;
+            let target = target(fields)?;
+            let mid = fields.mid()?;
+            Ok(Self::Copy { source, mid, target })
+        }),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
@@ -170,7 +166,6 @@ impl Service {
     /// Returns the attachment limits, and how much of its quota the account uses.
     #[crate::boxed]
     pub async fn limits(&self, principal: &Principal) -> Result<TimLimits, Error> {
-        self.access.require_messenger()?;
         let config = &self.runtime.config.attachments;
         if !config.is_enabled() {
             return Ok(TimLimits::default());
@@ -211,7 +206,6 @@ impl Service {
         (name, declared_type): (&str, &str),
         size: u64,
     ) -> Result<(TimAttachment, Attachment), Error> {
-        self.access.require_messenger()?;
         let mut description = (file_name(name)?, media_type(declared_type)?);
         // The description is part of the message, which other clusters can read.
         if self.addresses.address_of(&principal.account).is_some() {
@@ -241,11 +235,7 @@ impl Service {
             name: attachment.name.clone(),
             media_type: attachment.media_type.clone(),
             size: signed(size),
-            resumable: self
-                .access
-                .require_feature(Feature::ResumableUploads)
-                .ok()
-                .map(|()| true),
+            resumable: Some(true),
             ..self.issue(&ticket)?
         };
         Ok((upload, attachment))
@@ -260,7 +250,6 @@ impl Service {
         (source, mid): (&Chat, Mid),
         target: &Chat,
     ) -> Result<TimAttachment, Error> {
-        self.access.require_feature(Feature::Credentials)?;
         self.access.admit_chat(principal, source).await?;
         let owner = &principal.account;
         let scope = Scope::from(source);
@@ -318,7 +307,6 @@ impl Service {
         } else {
             chat.into()
         };
-        self.access.require_messenger()?;
         let (account, access) = match scope {
             Scope::Any(_) => (AccountId::system(), None),
             Scope::Peer(_) | Scope::Room(_) => (

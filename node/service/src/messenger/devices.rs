@@ -1,6 +1,6 @@
 //! An account's named devices, and their login credentials.
 
-use super::operation::{Declaration, Handler, Reply, declare, require_credentials};
+use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::device_lists;
 use crate::error::Error;
 use crate::fields::required;
@@ -22,7 +22,7 @@ impl Handler for Request {
         declare(op::REMOVE_DEVICE, Exclusive, NoBots, NoFetch, NoSuchRoom)
             .decode(|fields| required(fields.device.clone(), "device").map(Self::Remove)),
         declare(op::DEVICE_CREDENTIAL, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .guarded(require_credentials, |_| Ok(Self::IssueCredential)),
+            .decode(|_| Ok(Self::IssueCredential)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

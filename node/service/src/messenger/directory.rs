@@ -8,7 +8,6 @@ use crate::policy::{Background, Exclusive, NoBots, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::border::account::profile;
-use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_core::name_search::{Bearer, NameQuery, TEXT_BYTES_MAX, shortened};
 use tim_store::{AccountPosition, ProfileUpdate};
@@ -96,7 +95,6 @@ fn watched(fields: &Fields<'_>) -> Result<Vec<AccountId>, Error> {
 }
 
 async fn set_unlisted(service: &Service, principal: &Principal, unlisted: bool) -> Result<(), Error> {
-    service.access.require_feature(Feature::NameIndex)?;
     service
         .accounts
         .refuse_address(&principal.account, "changing a directory listing")?;

@@ -98,7 +98,6 @@ impl Service {
         request: TimRequest,
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
-        self.access.require_messenger()?;
         let Policy {
             route, missing_room, ..
         } = policy(&request.op);

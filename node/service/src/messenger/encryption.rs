@@ -75,7 +75,6 @@ impl Handler for Request {
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
-        service.access.require_privacy()?;
         let account = &principal.account;
         let mut response = TimResponse::default();
         match self {

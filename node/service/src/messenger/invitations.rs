@@ -162,8 +162,8 @@ impl Service {
         after: Option<AccountId>,
         limit: usize,
     ) -> Reply {
-        self.access
-            .require_local_extension(principal, "an invitation that needs consent")?;
+        self.accounts
+            .refuse_address(&principal.account, "an invitation that needs consent")?;
         self.access
             .moderated_room(principal, room, RoomOperation::Configure)
             .await?;
@@ -191,8 +191,8 @@ impl Service {
     /// Makes an invitee a member. It succeeds for a member too, so it can be retried.
     #[crate::boxed]
     pub async fn accept_invitation(&self, principal: &Principal, room: &RoomId) -> Result<(), Error> {
-        self.access
-            .require_local_extension(principal, "an invitation that needs consent")?;
+        self.accounts
+            .refuse_address(&principal.account, "an invitation that needs consent")?;
         self.access
             .admit_chat(principal, &Chat::Room(room.clone()))
             .await?;
@@ -212,8 +212,8 @@ impl Service {
     /// Discards an invitation.
     #[crate::boxed]
     pub async fn decline_invitation(&self, principal: &Principal, room: &RoomId) -> Result<(), Error> {
-        self.access
-            .require_local_extension(principal, "an invitation that needs consent")?;
+        self.accounts
+            .refuse_address(&principal.account, "an invitation that needs consent")?;
         if !self.standing(principal, room).await?.is_invited() {
             return Err(invalid("the account has no open invitation to this room"));
         }
@@ -230,8 +230,8 @@ impl Service {
         room: &RoomId,
         seconds: i64,
     ) -> Result<(String, i64), Error> {
-        self.access
-            .require_local_extension(principal, "an invitation link")?;
+        self.accounts
+            .refuse_address(&principal.account, "an invitation link")?;
         self.access.check_room(&principal.account, room)?;
         self.access
             .admit_chat(principal, &Chat::Room(room.clone()))
@@ -339,8 +339,8 @@ impl Service {
 
     #[crate::boxed]
     async fn valid_link(&self, principal: &Principal, token: &str) -> Result<(Link, Arc<Room>), Error> {
-        self.access
-            .require_local_extension(principal, "an invitation link")?;
+        self.accounts
+            .refuse_address(&principal.account, "an invitation link")?;
         let ticket = URL_SAFE_NO_PAD.decode(token).unwrap_or_default();
         let opened = match self.open_link::<(Link, Origin)>(&ticket) {
             Some((link, origin)) => Some((link, Some(origin))),

@@ -137,12 +137,12 @@ impl Service {
             return Err(Error::Invalid(detail.to_owned()));
         }
         if change.announcement.is_some() {
-            self.access
-                .require_local_extension(principal, "an announcement room")?;
+            self.accounts
+                .refuse_address(&principal.account, "an announcement room")?;
         }
         if change.link_epoch.is_some() {
-            self.access
-                .require_local_extension(principal, "an invitation link")?;
+            self.accounts
+                .refuse_address(&principal.account, "an invitation link")?;
         }
         let target = (room, &principal.account);
         self.moderate(principal, target, RoomOperation::Configure, change.to_body())
@@ -158,8 +158,8 @@ impl Service {
         (room, mid): (&RoomId, Mid),
         author: &AccountId,
     ) -> Result<(), Error> {
-        self.access
-            .require_local_extension(principal, "removing another member's reaction")?;
+        self.accounts
+            .refuse_address(&principal.account, "removing another member's reaction")?;
         self.access.check_room(&principal.account, room)?;
         self.access.check_room(author, room)?;
         let operation = RoomOperation::Unreact(mid);
@@ -199,7 +199,6 @@ impl Service {
         operation: RoomOperation,
         body: Bytes,
     ) -> Result<(), Error> {
-        self.access.require_messenger()?;
         self.access.moderated_room(principal, room, operation).await?;
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
@@ -211,7 +210,6 @@ impl Service {
     /// a [`Chat::Peer`].
     #[crate::boxed]
     pub async fn delete_message(&self, account: &AccountId, chat: &Chat, mid: Mid) -> Result<(), Error> {
-        self.access.require_messenger()?;
         let conversation = chat.conversation(account);
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
         let entry = entry.filter(|entry| entry.kind.is_message());

@@ -5,7 +5,6 @@ use crate::fields::Fields;
 use crate::policy::{Bots, Fetch, MissingRoom, Ordering, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
-use tim_core::feature::Feature;
 use tim_wire::extension::TimResponse;
 
 /// A response without its `id`.
@@ -21,8 +20,7 @@ pub(super) trait Handler: Sized + 'static {
 
     /// Runs the request. A page ends before its response exceeds `bytes_max`.
     ///
-    /// Permissions, limits and feature levels belong in the methods that this calls, which the admin API
-    /// shares.
+    /// Permissions and limits belong in the methods that this calls, which the admin API shares.
     fn run(
         self,
         service: &Service,
@@ -89,9 +87,4 @@ impl Unrouted {
             decoder: None,
         }
     }
-}
-
-/// The guard of the operations that need [`Feature::Credentials`].
-pub(super) fn require_credentials(service: &Service, _: &Principal) -> Result<(), Error> {
-    service.access.require_feature(Feature::Credentials)
 }

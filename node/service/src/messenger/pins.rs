@@ -54,8 +54,8 @@ impl Service {
     ) -> Result<(), Error> {
         let account = &principal.account;
         let databases = &self.runtime.databases;
-        self.access
-            .require_local_extension(principal, "a pinned message")?;
+        self.accounts
+            .refuse_address(&principal.account, "a pinned message")?;
         self.access.check_chat(account, chat)?;
         self.access.admit_chat(principal, chat).await?;
         let vouched = self.may_pin(principal, chat, change).await?;
@@ -104,8 +104,8 @@ impl Service {
 
     /// Returns the pinned messages below `before` that the principal may read, highest `mid` first.
     async fn pins(&self, principal: &Principal, chat: &Chat, before: Option<Mid>, bytes_max: usize) -> Reply {
-        self.access
-            .require_local_extension(principal, "a pinned message")?;
+        self.accounts
+            .refuse_address(&principal.account, "a pinned message")?;
         let viewer = &principal.account;
         let conversation = chat.conversation(&principal.account);
         let visibility = self.access.readable(viewer, chat).await?;

@@ -47,7 +47,6 @@ impl Service {
     /// Registers a device for push notifications, or renews or replaces its registration.
     #[crate::boxed]
     pub async fn register_push(&self, device: &DeviceId, provider: &str, address: &str) -> Result<(), Error> {
-        self.access.require_privacy()?;
         let unknown = || Error::Invalid("provider: unknown; valid: web, apns, fcm".to_owned());
         let known = Provider::named(provider).ok_or_else(unknown)?;
         let tenant = tenant_of(&self.runtime, &device.account).await?;
@@ -74,7 +73,6 @@ impl Service {
     /// Deletes a device's registration, if it has one.
     #[crate::boxed]
     pub async fn unregister_push(&self, device: DeviceId) -> Result<(), Error> {
-        self.access.require_privacy()?;
         let account = device.account.clone();
         let databases = &self.runtime.databases;
         databases.change_push(&[(device, Change::Remove)]).await?;
@@ -87,7 +85,6 @@ impl Service {
         &self,
         account: &AccountId,
     ) -> Result<Vec<(DeviceId, Registration)>, Error> {
-        self.access.require_privacy()?;
         let accounts = std::slice::from_ref(account);
         let mut found = self.runtime.databases.push_registrations(accounts).await?;
         Ok(found.pop().unwrap_or_default())

@@ -11,7 +11,6 @@ use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use tim_core::conversation::{Entry, MemberState, MemberStateChange};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
 use tim_store::{MemberStateId, MemberStateOutcome};
@@ -118,16 +117,12 @@ impl Service {
                 "pinned: missing; set pinned, muted or markedUnread".to_owned(),
             ));
         }
-        if change.marked_unread.is_some() {
-            self.access.require_feature(Feature::Reminders)?;
-        }
         self.change_view(principal, chat, change).await
     }
 
     /// Makes the messages up to `mid` unreadable for the account, on all its devices and for good.
     #[crate::boxed]
     pub async fn clear_history(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
-        self.access.require_feature(Feature::PersonalViews)?;
         let change = MemberStateChange {
             clear: Some(mid),
             ..MemberStateChange::default()
@@ -139,7 +134,6 @@ impl Service {
     /// newest one.
     #[crate::boxed]
     pub async fn hide(&self, principal: &Principal, chat: &Chat, mid: Option<Mid>) -> Result<(), Error> {
-        self.access.require_feature(Feature::PersonalViews)?;
         let mid = match mid {
             Some(mid) => mid,
             None => self.newest_visible(principal, chat).await?,
@@ -174,9 +168,6 @@ impl Service {
     ) -> Result<(), Error> {
         let account = &principal.account;
         let mut change = given;
-        if change.clear.or(change.hide).is_some() {
-            self.access.require_feature(Feature::PersonalViews)?;
-        }
         if change.hide == Some(Mid(0)) {
             change.hide = Some(self.newest_visible(principal, chat).await?);
         }

@@ -92,7 +92,6 @@ impl Service {
         seconds: u32,
         from: Position,
     ) -> Result<(usize, Option<Position>), Error> {
-        self.access.require_messenger()?;
         self.accounts.require(account).await?;
         let databases = &self.runtime.databases;
         let since_ms = from.begun_ms - i64::from(seconds) * 1_000;

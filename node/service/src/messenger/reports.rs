@@ -14,7 +14,6 @@ use crate::service::Service;
 use bytes::Bytes;
 use futures::future::join;
 use tim_core::conversation::Entry;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid};
 use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
@@ -78,7 +77,6 @@ impl Handler for Request {
         &[declare(op::REPORT, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(decode)];
 
     async fn run(self, service: &Service, principal: &Principal, _bytes_max: usize) -> Reply {
-        service.access.require_feature(Feature::Reports)?;
         let (report, with_file) = service.compose_report(&principal.account, self).await?;
         let config = &service.runtime.config.reports;
         let now_ms = clock::wall_ms();
@@ -187,10 +185,6 @@ impl Service {
         let tenant = self.runtime.databases.recorded_tenant(reporter);
         let (tenant, name) = join(tenant, self.reported_name(account.as_ref())).await;
         details.account_name = name;
-        if !self.keeps_evidence() {
-            details = Details::default();
-            with_file = None;
-        }
         let report = AbuseReport {
             reporter: reporter.clone(),
             domain: tenant?.unwrap_or_default().as_str().to_owned(),
@@ -202,14 +196,6 @@ impl Service {
             details,
         };
         Ok((report, with_file))
-    }
-
-    fn keeps_evidence(&self) -> bool {
-        self.runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::ReportEvidence)
     }
 
     /// An outage of the reported account's database costs a report only this name.

@@ -3,7 +3,6 @@
 use super::{Addresses, Settings};
 use crate::error::{Error, NetworkError};
 use crate::principal::Principal;
-use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_federation::{Address, ClusterId, HostRecord, JoinProof, RoomName, Signed};
 use tim_node_network::HostChange;
@@ -64,9 +63,6 @@ impl Addresses {
 
     fn partner_in(&self, record: &HostRecord) -> Result<ClusterId, Error> {
         let network = self.require_network()?;
-        if !network.supports_partners() {
-            return Err(Error::FeatureLevelTooLow(Feature::Partners.level()));
-        }
         let partner = record
             .hosts
             .iter()

@@ -29,7 +29,6 @@ use crate::accounts::Accounts;
 use crate::error::{Error, NetworkError};
 use signal_queue::Signals;
 use std::sync::{Arc, OnceLock, Weak};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_federation::Address;
 use tim_node_network::Network;
@@ -67,11 +66,9 @@ impl Addresses {
         }
     }
 
-    /// Fails unless federation is configured and its feature level is active. It does no I/O.
+    /// Fails unless federation is configured. It does no I/O.
     pub fn require_network(&self) -> Result<&Arc<Network>, Error> {
-        let network = self.network.as_ref().ok_or(NetworkError::Disabled)?;
-        self.access.require_feature(Feature::Federation)?;
-        Ok(network)
+        Ok(self.network.as_ref().ok_or(NetworkError::Disabled)?)
     }
 
     /// Returns the address that an account is. Without federation no account is one, whatever its name.

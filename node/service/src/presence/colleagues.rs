@@ -153,14 +153,13 @@ impl Colleagues {
     pub(crate) async fn follow_listings(&self) {
         let invalidations = AccountInvalidations::listen(&self.runtime);
         Periodic::new(&self.runtime.health, "unlisted people", RECHECK_INTERVAL)
-            .when(|| self.runtime.journal.is_active())
             .run(|| self.recheck(&invalidations))
             .await;
     }
 
     #[crate::boxed]
     async fn recheck(&self, invalidations: &AccountInvalidations) -> Result<(), Report> {
-        let invalidated = invalidations.take(&self.runtime);
+        let invalidated = invalidations.take();
         let mut due = self.watches.lock().begin_round(&invalidated);
         // In slot order a batch rarely spans databases, so an outage of one does not hold up the others.
         due.sort_by_cached_key(|account| placement::slot(account.as_bytes()));

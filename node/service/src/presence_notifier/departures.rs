@@ -99,9 +99,8 @@ async fn notify_friends(notifier: &PresenceNotifier, gone: &[Departure]) -> Vec<
 
 /// Keeps the departures whose sessions have really ended, according to their nodes.
 ///
-/// An expired session may be alive on a node that was unreachable for a while, or on a draining node if the
-/// shard owner runs the previous release. A node that has left the cluster has no sessions. If a node does
-/// not respond, its departures are postponed.
+/// An expired session may be alive on a node that was unreachable for a while. A node that has left the
+/// cluster has no sessions. If a node does not respond, its departures are postponed.
 async fn confirm_departures(notifier: &PresenceNotifier, mut departures: Vec<Departure>) -> Vec<Departure> {
     let mut by_node: BTreeMap<&NodeName, Vec<SessionId>> = BTreeMap::new();
     let entries = departures.iter().flat_map(|departure| &departure.sessions);

@@ -7,7 +7,6 @@ use super::PresenceNotifier;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_cluster::membership::MemberState;
 use tim_core::duty::Duty;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_core::placement;
@@ -41,21 +40,12 @@ impl Job for PresenceNotifier {
     }
 
     fn may_run(&self, database: &DatabaseName) -> bool {
-        // Shard owners of the previous release do not know the sessions of a draining node.
-        self.webhooks.wants_presence()
-            && !is_any_drained(self)
-            && self.runtime.owns(Duty::StalePresence(database))
+        self.webhooks.wants_presence() && self.runtime.owns(Duty::StalePresence(database))
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
         scan(self, run)
     }
-}
-
-fn is_any_drained(notifier: &PresenceNotifier) -> bool {
-    let members = notifier.runtime.members.borrow();
-    let mut members = members.nodes().values();
-    members.any(|member| member.state == MemberState::Draining)
 }
 
 #[crate::boxed]

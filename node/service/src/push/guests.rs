@@ -6,7 +6,6 @@
 use super::Push;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
-use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_core::push::{Change, Provider, Registration};
 use tim_federation::{Address, ClusterId};
@@ -248,8 +247,7 @@ impl Push {
     }
 
     fn serves_guests(&self) -> bool {
-        let features = self.runtime.databases.store().features();
-        self.network.is_some() && self.is_enabled() && features.enables(Feature::DerivedAccess)
+        self.network.is_some() && self.is_enabled()
     }
 }
 

@@ -28,7 +28,6 @@ impl SendPath {
         if !has_key(&body.0, ATTACHMENT) {
             return Ok(None);
         }
-        self.access.require_messenger()?;
         self.attach(from, &chat(), &mut body.0).await.map(Some)
     }
 
@@ -41,7 +40,6 @@ impl SendPath {
         chat: &Chat,
         message: &mut TimMessage,
     ) -> Result<MessageKey, Error> {
-        self.access.require_messenger()?;
         let extend = message.extend.get_or_insert_default();
         let id = extend
             .get(ATTACHMENT)

@@ -1,6 +1,5 @@
-//! Caches a large room's online sessions where transient frames cannot go to all nodes: below feature level
-//! 4, and with other data centres. Concurrent senders share one lookup, because a room may have 100,000
-//! members.
+//! Caches a large room's online sessions in a cluster with other data centres, where transient frames cannot
+//! go to all nodes. Concurrent senders share one lookup, because a room may have 100,000 members.
 
 use crate::error::Error;
 use std::sync::Arc;

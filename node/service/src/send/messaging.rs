@@ -22,9 +22,6 @@ impl SendPath {
         operation: Operation,
         mut body: Body,
     ) -> Result<Draft, Error> {
-        if matches!(operation, Operation::Edit(_) | Operation::React(_)) {
-            self.access.require_messenger()?;
-        }
         let chat = || Chat::Peer(to.clone());
         let removal = match operation {
             Operation::React(mid) => self.removal_key((&from.account, chat()), mid, &body).await,
@@ -65,7 +62,6 @@ impl SendPath {
             _ => None,
         };
         let vouched = if *to == from.account {
-            self.access.require_messenger()?;
             list_own(&self.runtime.databases, to).await?;
             true
         } else {
@@ -105,9 +101,6 @@ impl SendPath {
     ) -> Result<Draft, Error> {
         if !self.accounts.align_room(&room).await? {
             return Err(Error::NoSuchRoom(None));
-        }
-        if !matches!(operation, RoomOperation::Message | RoomOperation::Revoke(_)) {
-            self.access.require_messenger()?;
         }
         let mut written_hash = None;
         if let RoomOperation::Edit(mid) = operation {

@@ -8,7 +8,6 @@ use crate::principal::Principal;
 use std::collections::HashSet;
 use tim_catalogue::protocol;
 use tim_core::conversation::{Refusal, RoomOperation, Standing};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_store::Listed;
@@ -82,11 +81,7 @@ impl SendPath {
         let is_required = self.runtime.config.rooms.invitations_need_consent
             && sender != invitee
             && !self.accounts.is_address(invitee);
-        if !is_required || self.accounts.are_friends(invitee, sender).await? {
-            return Ok(false);
-        }
-        self.access.require_feature(Feature::Invitations)?;
-        Ok(true)
+        Ok(is_required && !self.accounts.are_friends(invitee, sender).await?)
     }
 
     /// Checks that an account may get one more invitation.

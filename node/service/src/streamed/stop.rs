@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::protocol::{REFUSED_BY_A_RULE, STREAM_INTERRUPTED};
 use tim_core::conversation::Rank;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Mid};
 use tim_node_runtime::session::{Input, Mailbox, NODE_INBOX, Relayed};
 use tim_node_runtime::{Runtime, random};
@@ -23,7 +22,7 @@ use tokio::sync::oneshot;
 /// How long a request waits for a node that has the stream.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// It travels as the JSON `text` of an event, which older nodes can decode and drop.
+/// It travels as the JSON `text` of an event.
 #[derive(Serialize, Deserialize)]
 enum Signal {
     Stop {
@@ -83,7 +82,6 @@ impl Streams {
     ) -> Result<(), Error> {
         let me = &reader.account;
         let registry = &self.open.registry;
-        self.access.require_feature(Feature::StreamedMessages)?;
         self.accounts.refuse_address(me, "a streamed message")?;
         self.access.check_chat(me, chat)?;
         let is_privileged = match chat {

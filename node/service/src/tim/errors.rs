@@ -11,7 +11,6 @@ pub fn error_code(error: &Error) -> ErrorCode {
         Error::Invalid(_) | Error::TooLarge { .. } | Error::NoSuchRoom(Some(RoomOperation::Join)) => {
             ErrorCode::Parameters
         }
-        Error::FeatureLevelTooLow(_) => ErrorCode::Parameters,
         Error::InvalidId(_)
         | Error::NoSuchAccount
         | Error::NoSuchRoom(

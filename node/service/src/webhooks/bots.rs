@@ -30,8 +30,6 @@ use tim_wire::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// The most bots with a webhook below feature level 4, where each polls its conversations.
-const POLLING_MAX: usize = 100;
 /// The size of all IDs, URLs and secrets, which every node holds in memory.
 const STORED_BYTES_MAX: usize = 4 << 20;
 /// After an event, the journals are read at this interval for a while, so that a dialogue gets quick replies.
@@ -78,18 +76,8 @@ impl Service {
         url: String,
     ) -> Result<BotWebhook, Error> {
         let databases = &self.runtime.databases;
-        let is_polled = !self.runtime.journal.is_active();
         let size = |bot: &AccountId, webhook: &BotWebhook| {
-            if is_polled {
-                1
-            } else {
-                bot.as_bytes().len() + webhook.url.len() + webhook.secret.len()
-            }
-        };
-        let (limit, unit) = if is_polled {
-            (POLLING_MAX, "webhooks below feature level 4")
-        } else {
-            (STORED_BYTES_MAX, "bytes for webhooks' URLs and secrets")
+            bot.as_bytes().len() + webhook.url.len() + webhook.secret.len()
         };
         let secret = hex::encode(random::bytes::<32>());
         let webhook = BotWebhook { url, secret };
@@ -97,10 +85,12 @@ impl Service {
         let stored = |bot: &AccountId| all.get(bot).map_or(0, |webhook| size(bot, webhook));
         let used: usize = all.keys().map(stored).sum();
         let growth = size(bot, &webhook).saturating_sub(stored(bot));
-        let free = limit.saturating_sub(used);
+        let free = STORED_BYTES_MAX.saturating_sub(used);
         let refused = |reached: &str| {
-            let detail =
-                format!("{reached} of {limit} {unit}: remove a webhook, or let this bot log in with an SDK");
+            let detail = format!(
+                "{reached} of {STORED_BYTES_MAX} bytes for webhooks' URLs and secrets: remove a webhook, or let \
+                 this bot log in with an SDK"
+            );
             Error::refused(ErrorCode::OverEntry, &REFUSED_BY_A_RULE, detail)
         };
         if growth > free {

@@ -96,7 +96,7 @@ pub(super) async fn add(
     let mut termtyps = named_devices::termtyps(runtime, &senders).await.into_iter();
     let direct = or_truncated(in_direct(runtime, direct).await)?;
     let by_room = in_rooms(runtime, rooms).await?;
-    // Older nodes store a copy of the content, which may have been erased since.
+    // Events in the old stored format hold a copy of the content, which may have been erased since.
     for entry in events.iter_mut().filter_map(entry_of) {
         entry.body.clear();
     }

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
@@ -31,8 +30,7 @@ impl Job for Indexing {
     }
 
     fn may_run(&self, database: &DatabaseName) -> bool {
-        self.0.databases.store().features().enables(Feature::Jobs)
-            && self.0.owns(Duty::SegmentIndex(database))
+        self.0.owns(Duty::SegmentIndex(database))
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {

@@ -1,8 +1,5 @@
 //! Flags on stored password hashes, which decide whether a password survives a JWT login, and whether it is
 //! temporary.
-//!
-//! All flags fit the existing credential format: nodes of release 0.1.0 reject a locked hash and accept an
-//! approved one.
 
 /// Prefix of a hash that no password matches, as in `/etc/shadow`.
 pub(super) const LOCK: char = '!';

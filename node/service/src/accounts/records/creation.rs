@@ -7,7 +7,6 @@ use crate::accounts::{LoginName, contested};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
 use tim_catalogue::node as causes;
-use tim_core::feature::Feature;
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::DataCenters;
@@ -56,15 +55,8 @@ impl Records {
         // An administrator, or another name with the same ID, may compete for it. A decision rules that out,
         // so it is tried first.
         if account.name.is_some() || !self.users.are_external() {
-            let blocks_collisions = self
-                .runtime
-                .databases
-                .store()
-                .features()
-                .enables(Feature::NameVotes);
             match self.create_account(account).await {
-                Err(Error::Unavailable(cause, _))
-                    if *cause == causes::REGISTRAR_UNAVAILABLE && blocks_collisions => {}
+                Err(Error::Unavailable(cause, _)) if *cause == causes::REGISTRAR_UNAVAILABLE => {}
                 decided => return decided,
             }
         }

@@ -11,7 +11,6 @@ use tim_core::backoff::Backoff;
 use tim_core::border::registration::{
     Claim, DECISION_TIMEOUT_MS, Message as _, Proposal, Reply, Request, Step,
 };
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DataCenterNumber};
 use tim_node_runtime::datacenters::DataCenters;
 use tim_node_runtime::random;
@@ -118,10 +117,8 @@ impl Replication {
             .data_centers
             .as_deref()
             .is_some_and(DataCenters::admits_clients);
-        if !(is_active && databases.store().features().enables(Feature::NameVotes)) {
-            return Err(no_majority(
-                "the data centre is catching up, or is below feature level 5",
-            ));
+        if !is_active {
+            return Err(no_majority("the data centre is catching up"));
         }
         // A rewind may have lost this data centre's vote, which was the only one that two majorities shared.
         if matches!(request, Request::Prepare(_))

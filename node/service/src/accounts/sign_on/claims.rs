@@ -22,8 +22,6 @@ pub(super) struct User {
     pub(super) sub: String,
     /// The ID token's claims, completed from the user info.
     pub(super) claims: Claims,
-    /// The ID token.
-    pub(super) token: String,
 }
 
 /// `nonce` is absent for a refresh.
@@ -139,7 +137,6 @@ impl SignOn {
             identity,
             sub,
             claims,
-            token: id_token.clone(),
         })
     }
 

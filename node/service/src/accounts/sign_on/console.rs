@@ -4,7 +4,7 @@
 use super::begin::{Prompt, hand_out, new_flow};
 use super::finish::{Completed, exchange, invalid, issue, open_account};
 use super::provider::Provider;
-use super::{Begun, Failure, Kind, SignOn, audit, observed, remove_signed_on, require_level};
+use super::{Begun, Failure, Kind, SignOn, audit, observed, remove_signed_on};
 use crate::accounts::Requester;
 use crate::accounts::jwt::{Claims, Unverified, missing_claim};
 use crate::error::Error;
@@ -118,7 +118,6 @@ impl SignOn {
         is_fresh: bool,
     ) -> Result<Begun, Failure> {
         let begin = async {
-            require_level(&self.runtime)?;
             let provider = self.providers.named(tenant, id)?;
             let console = provider.config.console.as_ref();
             let console = console

@@ -214,7 +214,7 @@ impl From<Error> for Failure {
             Error::Invalid(_) | Error::InvalidId(_) => Kind::Invalid,
             Error::Banned { until_ms } => Kind::Banned { until_ms: *until_ms },
             Error::RateLimited { .. } => Kind::RateLimited,
-            Error::Database(_) | Error::Unavailable(..) | Error::FeatureLevelTooLow(_) => Kind::Unavailable,
+            Error::Database(_) | Error::Unavailable(..) => Kind::Unavailable,
             _ => Kind::NotAllowed,
         };
         Self {

@@ -5,7 +5,6 @@ use super::client::{self, Granted, TokenRequest};
 use super::flow::{self, Flow};
 use super::provider::Provider;
 use super::{Failure, Kind, SignOn, audit, observed};
-use crate::accounts::features::stores_sign_ons;
 use crate::accounts::jwt::{claim_text, claim_time};
 use crate::accounts::named_devices::LoginDevice;
 use crate::accounts::requester::Secret;
@@ -31,18 +30,14 @@ pub struct Finish {
     device: String,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Finished {
     account: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     domain: String,
     provider: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    credential: Option<String>,
-    /// The provider's JWT, while the feature level allows no credential.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    token: Option<String>,
+    credential: String,
     expires_at: i64,
     #[serde(skip_serializing_if = "Option::is_none")]
     logout_hint: Option<String>,
@@ -183,10 +178,7 @@ pub(super) async fn open_account(
             .await?;
     }
     // The user has not asked for this sign-on, so it must not create an account.
-    if flow.is_silent
-        && stores_sign_ons(&sign_on.runtime)
-        && sign_on.links.linked_account(&user.identity).await?.is_none()
-    {
+    if flow.is_silent && sign_on.links.linked_account(&user.identity).await?.is_none() {
         return Err(reauthenticate());
     }
     let (account, created) = sign_on
@@ -209,34 +201,19 @@ async fn sign_device_on(
 ) -> Result<Finished, Failure> {
     let Completed { provider, user, .. } = completed;
     let (account, created) = open_account(sign_on, completed).await?;
-    let mut finished = Finished {
+    let lifetime_seconds = provider.config.lifetime_seconds;
+    let issued = issue(sign_on, &account, device, completed, lifetime_seconds).await?;
+    let secrets = &sign_on.providers.secrets;
+    Ok(Finished {
         account: account.as_str().to_owned(),
         domain: user.identity.domain.clone(),
         provider: provider.config.id.clone(),
+        logout_hint: secrets.encrypt(&issued.token, &completed.granted.id_token),
+        credential: issued.token,
+        expires_at: issued.expires_ms,
+        display_name: sign_on.store_profile(provider, &account, &user.claims).await,
         created,
-        ..Finished::default()
-    };
-    if stores_sign_ons(&sign_on.runtime) {
-        let issued = issue(
-            sign_on,
-            &account,
-            device,
-            completed,
-            provider.config.lifetime_seconds,
-        )
-        .await?;
-        finished.logout_hint = sign_on
-            .providers
-            .secrets
-            .encrypt(&issued.token, &completed.granted.id_token);
-        finished.expires_at = issued.expires_ms;
-        finished.credential = Some(issued.token);
-    } else {
-        finished.expires_at = claim_time(&user.claims, "exp").unwrap_or(0).saturating_mul(1_000);
-        finished.token = Some(user.token.clone());
-    }
-    finished.display_name = sign_on.store_profile(provider, &account, &user.claims).await;
-    Ok(finished)
+    })
 }
 
 #[crate::boxed]

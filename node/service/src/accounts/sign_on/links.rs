@@ -1,11 +1,10 @@
 //! Finds or creates the account of a provider's user, and links identities to accounts.
 
 use super::provider::Provider;
-use super::{Failure, Kind, Providers, remove_signed_on, require_level};
+use super::{Failure, Kind, Providers, remove_signed_on};
 use crate::accounts::LoginName;
 use crate::accounts::addresses::refuse_address;
 use crate::accounts::endings::Endings;
-use crate::accounts::features::stores_sign_ons;
 use crate::accounts::input::{CREDENTIAL_BYTES_MAX, parameters};
 use crate::accounts::jwt::{self, IssuerAccounts, Issuers};
 use crate::accounts::records::Records;
@@ -59,9 +58,6 @@ impl Links {
         let databases = &self.runtime.databases;
         let key = identity.key();
         let mut linked = Linked::default();
-        if !stores_sign_ons(&self.runtime) {
-            return Ok(linked);
-        }
         let indexed = databases.identity_accounts(&key).await?;
         linked.was_deleted = indexed.has_deleted;
         for account in indexed.accounts {
@@ -226,9 +222,6 @@ impl Links {
         account: &AccountId,
         identity: &Identity,
     ) -> Result<bool, Error> {
-        if !stores_sign_ons(&self.runtime) {
-            return Ok(true);
-        }
         let known = self.runtime.databases.device_list(account).await?.sign_ons;
         if known.was_unlinked(&identity.key()) {
             return Ok(false);
@@ -285,7 +278,6 @@ impl Links {
         identity: &Identity,
         origin: Origin,
     ) -> Result<(), Error> {
-        require_level(&self.runtime)?;
         // An external user system decides which account an identity has, so its link can only be restored.
         if let Err(refusal) = self.users.refuse_changes() {
             let known = self.runtime.databases.device_list(account).await?.sign_ons;
@@ -399,7 +391,6 @@ impl Links {
         if identity.is_binding() {
             let databases = &self.runtime.databases;
             let subject = identity.subject_key(&identity.subject, &identity.domain);
-            require_level(&self.runtime)?;
             databases.index_identity(&subject, account).await?;
             let add = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| list.sign_ons.add_subject(subject);
             databases.change_devices(account, &add).await?;

@@ -27,7 +27,6 @@ use super::callback::Callback;
 use super::credentials::Credentials;
 use super::device_lists::{log_out_removed, remove_derived};
 use super::endings::Endings;
-use super::features::stores_sign_ons;
 use super::grants::Grants;
 use super::profiles::Profiles;
 use super::records::Records;
@@ -49,7 +48,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::device::DeviceList;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
@@ -79,12 +77,6 @@ pub struct SignOn {
     pub(super) links: Arc<Links>,
     /// This node's sessions that depend on a provider.
     pub(super) watch: Watch,
-}
-
-fn require_level(runtime: &Runtime) -> Result<(), Error> {
-    stores_sign_ons(runtime)
-        .then_some(())
-        .ok_or(Error::FeatureLevelTooLow(Feature::SignOn.level()))
 }
 
 /// Runs a step with its span and its counter.

@@ -1,7 +1,6 @@
 //! Keeps an account with its person when the provider changes or reassigns the value of `account_claim`.
 
 use super::Links;
-use crate::accounts::features::stores_sign_ons;
 use crate::accounts::jwt;
 use crate::error::Error;
 use std::collections::BTreeSet;
@@ -48,7 +47,7 @@ impl Links {
                 .of(&identity.domain)
                 .iter()
                 .any(|one| one.config.issuer == identity.issuer);
-        if !is_checked || !identity.needs_binding() || !stores_sign_ons(&self.runtime) {
+        if !is_checked || !identity.needs_binding() {
             return Ok(true);
         }
         let known = databases.device_list(account).await?.sign_ons;
@@ -118,7 +117,7 @@ impl Links {
         person: &Person,
     ) -> Result<Option<AccountId>, Error> {
         // An external user system decides itself which account a name has.
-        if !identity.needs_binding() || !stores_sign_ons(&self.runtime) || self.users.are_external() {
+        if !identity.needs_binding() || self.users.are_external() {
             return Ok(None);
         }
         let found = match self.linked_in_advance(identity).await? {
@@ -136,7 +135,7 @@ impl Links {
         Ok(Some(account))
     }
 
-    /// A link by issuer has the claim `sub` if 0.6.0 has stored it, or if its provider was added later.
+    /// A link by issuer has the claim `sub` in old data, or if its provider was added later.
     async fn linked_in_advance(&self, identity: &Identity) -> Result<Option<AccountId>, Error> {
         if identity.claim != OBJECT_ID {
             return Ok(None);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_node_runtime::peers::caller;
 use tim_node_runtime::{Runtime, clock};
 use tim_proto::peer::v1::{SumPoolReply, SumPoolRequest, ceilings_server};
@@ -34,8 +33,7 @@ impl Ceiling {
     pub(super) async fn sum(&self, runtime: &Runtime, fresh: bool) -> Result<(u64, Duration), Report> {
         let pool = self.names().0.to_owned();
         let view = runtime.view.load_full();
-        if runtime.databases.store().features().enables(Feature::Journal)
-            && let Some(owner) = Duty::CeilingSum(&pool).owner(&view)
+        if let Some(owner) = Duty::CeilingSum(&pool).owner(&view)
             && *owner != runtime.name
         {
             let call = async {

@@ -4,7 +4,6 @@ use super::Grant;
 use crate::attachments::{Continuation, Progress, UploadBody};
 use crate::error::{AttachmentError, Error};
 use crate::service::Service;
-use tim_core::feature::Feature;
 use tim_node_runtime::clock;
 
 impl Service {
@@ -17,7 +16,6 @@ impl Service {
         body: &mut UploadBody,
     ) -> Result<Progress, Error> {
         let ticket = self.decode(ticket)?;
-        self.access.require_feature(Feature::ResumableUploads)?;
         self.require_access(&ticket).await?;
         let Grant::Upload(id) = ticket.grant else {
             return Err(AttachmentError::InvalidPath.into());

@@ -39,7 +39,7 @@ impl Service {
             .await?;
         let seen_text = request.seen_text.clone().filter(|text| !text.is_empty());
         let Some((entry, annotated)) = page.messages.pop() else {
-            if request.seen_text.is_none() || !self.keeps_evidence() {
+            if request.seen_text.is_none() {
                 return Err(Refusal::NoSuchMessage.into());
             }
             let entry = databases.entry_by_mid(&conversation, mid).await?;

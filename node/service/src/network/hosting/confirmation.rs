@@ -7,7 +7,6 @@
 use crate::accounts::standby_credentials;
 use crate::network::Addresses;
 use tim_catalogue::Report;
-use tim_core::feature::Feature;
 use tim_federation::{Address, ClusterId};
 use tim_node_runtime::{clock, random};
 use tim_proto::federation::v1::StandbyRequest;
@@ -18,7 +17,6 @@ use tim_store::{Account, Confirmation, Host, Owner};
 #[derive(Clone, Copy)]
 pub struct CredentialKey {
     pub(super) bytes: [u8; 32],
-    /// 0 if the home is older than 0.8.0.
     pub(super) version: i64,
     /// It travels with the version, so that a delayed sync cannot undo a ban.
     pub(super) allows_key_login: bool,
@@ -63,12 +61,6 @@ impl Terms {
 }
 
 impl Addresses {
-    /// Returns whether every node knows the fields and tasks of feature level 7.
-    pub fn stores_confirmations(&self) -> bool {
-        let features = self.runtime.databases.store().features();
-        features.enables(Feature::DerivedAccess)
-    }
-
     /// Returns the confirmation for an address's standby, if it has one.
     #[crate::boxed]
     pub async fn confirmation(&self, host: &Host) -> Result<Option<StandbyRequest>, Report> {
@@ -118,7 +110,7 @@ impl Addresses {
             return Ok(());
         };
         let known_version = guest.confirmation.key_version;
-        if key.version <= known_version || !self.stores_confirmations() {
+        if key.version <= known_version {
             return Ok(());
         }
         let address = host.record.address;
@@ -142,9 +134,8 @@ impl Addresses {
         issuer: ClusterId,
         key: CredentialKey,
     ) -> Result<(), Report> {
-        let is_outdated = |guest: &tim_store::Guest| {
-            guest.issuer == issuer && (1..guest.confirmation.key_version).contains(&key.version)
-        };
+        let is_outdated =
+            |guest: &tim_store::Guest| guest.issuer == issuer && key.version < guest.confirmation.key_version;
         let Some(guest) = host.guest().filter(|guest| !is_outdated(guest)) else {
             return Ok(());
         };
@@ -156,7 +147,7 @@ impl Addresses {
         );
         if is_new {
             self.log_out_address(&address).await?;
-        } else if known == (key.version, key.allows_key_login) || !self.stores_confirmations() {
+        } else if known == (key.version, key.allows_key_login) {
             return Ok(());
         }
         self.change_guest(address, &|guest, _| {
@@ -181,7 +172,7 @@ impl Addresses {
     pub async fn note_comparison(&self, host: &Host, epoch: u64) -> Result<(), Report> {
         let of_guest = host.guest().map(|guest| guest.confirmation.epoch);
         let noted = of_guest.or_else(|| Some(host.standby()?.epochs.home));
-        if noted.is_none_or(|noted| noted == epoch) || !self.stores_confirmations() {
+        if noted.is_none_or(|noted| noted == epoch) {
             return Ok(());
         }
         let note = |host: &mut Option<Host>| {
@@ -201,7 +192,7 @@ impl Addresses {
     /// Returns whether a guest may lack what a rewind has lost here.
     #[crate::boxed]
     pub async fn is_recovering(&self, host: &Host) -> Result<bool, Report> {
-        let Some(guest) = host.guest().filter(|_| self.stores_confirmations()) else {
+        let Some(guest) = host.guest() else {
             return Ok(false);
         };
         let epoch = self.runtime.databases.rewind_epoch();
@@ -216,7 +207,7 @@ impl Addresses {
         host: &Host,
         change: &(dyn Fn(&mut Confirmation) + Send + Sync),
     ) -> Result<(), Report> {
-        let Some(guest) = host.guest().filter(|_| self.stores_confirmations()) else {
+        let Some(guest) = host.guest() else {
             return Ok(());
         };
         let mut changed = guest.confirmation;

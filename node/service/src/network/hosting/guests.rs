@@ -28,11 +28,7 @@ impl Addresses {
         key: CredentialKey,
         terms: Terms,
     ) -> Result<Refusal, Report> {
-        let Some(network) = self
-            .network
-            .as_ref()
-            .filter(|network| network.supports_partners())
-        else {
+        let Some(network) = self.network.as_ref() else {
             return Ok(Refusal::NotPartner);
         };
         let stored = self.runtime.databases.host(&record.address).await?;
@@ -141,7 +137,7 @@ impl Addresses {
         key: CredentialKey,
     ) -> Result<Option<i64>, Report> {
         let lowest = self.runtime.databases.lowest_key_version(&home, &address).await?;
-        Ok((1..lowest).contains(&key.version).then_some(lowest))
+        Ok((key.version < lowest).then_some(lowest))
     }
 
     /// Erases a guest whose user the other host has deleted. `key` came with that notice.
@@ -157,13 +153,11 @@ impl Addresses {
         else {
             return Ok(());
         };
-        if self.stores_confirmations() {
-            // The deletion has raised the version, and no credential was issued afterwards.
-            let databases = &self.runtime.databases;
-            databases
-                .raise_lowest_key_version(&caller, &address, key.version)
-                .await?;
-        }
+        // The deletion has raised the version, and no credential was issued afterwards.
+        let databases = &self.runtime.databases;
+        databases
+            .raise_lowest_key_version(&caller, &address, key.version)
+            .await?;
         self.adopt_key(&host, caller, key).await?;
         self.change_guest(address, &|_, state| {
             *state = HostingState::Erasing;

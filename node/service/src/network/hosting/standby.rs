@@ -69,11 +69,7 @@ impl Addresses {
         (state, is_guest): (Option<StandbyState>, bool),
     ) -> Result<(), Report> {
         let known = host.standby().map(|standby| standby.state);
-        let is_supported = self
-            .network
-            .as_ref()
-            .is_some_and(|network| network.supports_partners());
-        if known == state || (known.is_none() && !(is_guest && is_supported && host.account().is_some())) {
+        if known == state || (known.is_none() && !(is_guest && host.account().is_some())) {
             return Ok(());
         }
         let change = |stored: &mut Option<Host>| {
@@ -104,8 +100,7 @@ impl Addresses {
     /// Records a standby's response to a sync, which it has given under a rewind epoch.
     #[crate::boxed]
     pub async fn note_standby_epoch(&self, host: &Host, epoch: u64) -> Result<(), Report> {
-        let noted = host.standby().filter(|_| self.stores_confirmations());
-        let Some(noted) = noted.filter(|noted| noted.epochs.standby != epoch) else {
+        let Some(noted) = host.standby().filter(|noted| noted.epochs.standby != epoch) else {
             return Ok(());
         };
         let note = |stored: &mut Option<Host>| {
@@ -189,7 +184,7 @@ impl Addresses {
             (Some(true), _) | (None, StandbyState::Ending) => standby::ENDING,
             _ if network.is_partner_storage_full(own.cluster) => standby::FULL,
             (_, StandbyState::Full) => standby::FULL,
-            _ if is_unreachable || (is_restored && self.stores_confirmations()) => standby::COPYING,
+            _ if is_unreachable || is_restored => standby::COPYING,
             (_, StandbyState::Active) => files.map_or(standby::ACTIVE, state_of_files),
             (_, StandbyState::Copying | StandbyState::Ending) => standby::COPYING,
         };

@@ -28,9 +28,8 @@ use tokio::time::timeout;
 const CLASS: DeviceClass = DeviceClass(63);
 /// The most events that one step reads from a conversation.
 const PAGE_EVENTS_MAX: u32 = 100;
-/// How often everything is read: with the journal, and without it. Entries are then read at every step.
+/// How often everything is read, whatever the journal reports.
 const FULL_READ_MS: u64 = 86_400_000;
-const INVITATIONS_INTERVAL_MS: u64 = 2_000;
 /// The shortest time between two steps that the journal causes.
 const GATHER_MS: u64 = 60;
 /// A list that keeps changing is read at no more than this many entries per millisecond.
@@ -154,7 +153,7 @@ impl Feed {
     /// Waits for the next step. Without queued events, that follows the journal instead of the schedule.
     async fn wait(&self, progress: &Progress, due: Moment) {
         let wait_ms = due.since_ms(clock::now());
-        if !progress.backlog.is_empty() || !self.runtime.journal.is_active() {
+        if !progress.backlog.is_empty() {
             return pause(wait_ms).await;
         }
         pause(wait_ms.min(GATHER_MS)).await;
@@ -174,17 +173,10 @@ impl Feed {
     #[crate::boxed]
     async fn read(&self, progress: &mut Progress) -> Result<(), Report> {
         let now = clock::now();
-        let is_polled = !self.runtime.journal.is_active();
         progress.watch.collect();
         if progress.full_read_due <= now {
-            progress.watch.make_all_due(true);
-            progress.full_read_due = now.plus_ms(if is_polled {
-                INVITATIONS_INTERVAL_MS
-            } else {
-                jittered_ms(FULL_READ_MS)
-            });
-        } else if is_polled {
-            progress.watch.make_all_due(false);
+            progress.watch.make_all_due();
+            progress.full_read_due = now.plus_ms(jittered_ms(FULL_READ_MS));
         }
         if progress.watch.due.list && progress.list_due <= now {
             let list = self.runtime.databases.list_of(&self.bot).await?;

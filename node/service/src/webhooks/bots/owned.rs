@@ -1,4 +1,4 @@
-//! The webhooks that this node serves. With the journal, it reads their rows only after a change.
+//! The webhooks that this node serves. It reads their rows only after a change.
 
 use super::remove;
 use crate::accounts::records::is_bot;
@@ -23,18 +23,8 @@ pub(super) struct Owned {
     blocked_until_ms: HashMap<AccountId, i64>,
 }
 
-/// Below feature level 4, one node serves all bots, as older nodes expect.
-fn owns_all(runtime: &Runtime) -> bool {
-    runtime.owns(Duty::BotWebhook(None))
-}
-
 pub(super) fn owns(runtime: &Runtime, bot: &AccountId) -> bool {
-    runtime.takes_logins()
-        && if runtime.journal.is_active() {
-            runtime.owns(Duty::BotWebhook(Some(bot)))
-        } else {
-            owns_all(runtime)
-        }
+    runtime.takes_logins() && runtime.owns(Duty::BotWebhook(Some(bot)))
 }
 
 impl Owned {
@@ -49,12 +39,11 @@ impl Owned {
     /// Returns the webhooks of this node's bots that are not blocked, and removes those of deleted bots.
     #[crate::boxed]
     pub(super) async fn active(&mut self, runtime: &Runtime) -> Result<BotWebhooks, Report> {
-        let invalidated = self.invalidations.take(runtime);
+        let invalidated = self.invalidations.take();
         self.blocked_until_ms
             .retain(|bot, _| !invalidated.contains(bot.as_bytes()));
         self.all.take_if(|_| invalidated.contains(BOT_WEBHOOKS_ID));
-        if self.all.is_none() && runtime.takes_logins() && (runtime.journal.is_active() || owns_all(runtime))
-        {
+        if self.all.is_none() && runtime.takes_logins() {
             self.all = Some(runtime.databases.bot_webhooks().await?);
         }
         let mut webhooks = BotWebhooks::new();

@@ -95,7 +95,7 @@ impl Watch {
         };
         watch.add(None);
         watch.add(Some(watch.system));
-        watch.make_all_due(true);
+        watch.make_all_due();
         watch
     }
 
@@ -143,12 +143,10 @@ impl Watch {
         listed
     }
 
-    pub(super) fn make_all_due(&mut self, with_standings: bool) {
+    pub(super) fn make_all_due(&mut self) {
         self.due.list = true;
         self.due.entries.extend(self.listed.keys().chain([&self.system]));
-        if with_standings {
-            self.due.standings.extend(self.listed.keys());
-        }
+        self.due.standings.extend(self.listed.keys());
     }
 
     /// Adds the journal's changes to [`Self::due`].
