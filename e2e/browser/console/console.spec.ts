@@ -142,7 +142,7 @@ test.describe("three nodes", () => {
     await tab.shows("#latency", /p99 .*peak [\d.,]+ ms/);
   });
 
-  test("stalled, failed and older nodes are shown as such", async ({ open, cluster }) => {
+  test("stalled and failed nodes are shown as such", async ({ open, cluster }) => {
     const tab = await openConsole(open, cluster);
     await cluster.killPeer(2);
     await cluster.stall(1);
@@ -151,8 +151,6 @@ test.describe("three nodes", () => {
       await expect(cells(tab, "#nodes", name)).toHaveText(["Unreachable", "–", "–", "–"]);
     }
     await expect(fact(tab, "Nodes serving")).toHaveText("1 of 3");
-    await cluster.startOlder(2);
-    await expect(cells(tab, "#nodes", "chat-2")).toHaveText(["Serving", "Older version", "–", "–"]);
     await expect(fact(tab, "Sessions")).toHaveText(["0", "Excludes 2 nodes"]);
     await tab.shows("#problems li", /chat-0 TIM-N111 .*Fix: /);
     await tab.shows("#problems li", /TIM-N104 not responding/);

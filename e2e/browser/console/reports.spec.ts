@@ -7,11 +7,6 @@ import { act, checkAppearance, go, openConsole } from "./steps.ts";
 const config = "[accounts.deletion]\nsettle_seconds = 1\n[sessions]\nper_account_max = 10";
 test.use({ clusterOptions: { admin: true, attachments: true, config } });
 
-// A new cluster reaches its feature level a moment after it is ready.
-test.beforeEach(async ({ cluster, request }) => {
-  const headers = { authorization: `Bearer ${cluster.tokens?.read}` };
-  await expect.poll(async () => (await request.get(`${cluster.adminUrl}api/v1/bots`, { headers })).status()).toBe(200);
-});
 
 test("a moderator sees what was reported, whatever its author does next", async ({ open, cluster, logIn, request }) => {
   const [alice, carol] = [await logIn("alice"), await logIn("carol")];

@@ -77,8 +77,6 @@ export async function startCluster(options: ClusterOptions) {
     killPeer: (node: number) => call<null>({ killPeer: node }),
     /** Suspends a node. It stays in the view for a minute. */
     stall: (node: number) => call<null>({ stall: node }),
-    /** Replaces a killed node with one that implements no peer call. */
-    startOlder: (node: number) => call<null>({ startOlder: node }),
     /** Starts a continuous chat between clients of two nodes, and waits for 200 messages. */
     chat: (sender: number, receiver: number) => call<null>({ chat: [sender, receiver] }),
     /** Stops the chat and checks that every message arrived once, in order. */

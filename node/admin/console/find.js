@@ -73,7 +73,7 @@ async function lookUp(kind, values) {
     const [items, next] = await matches(kind, values)();
     return { exact, isCertain: Boolean(exact) && items.every((item) => targetOf(item).id === exact), items, next };
   } catch (error) {
-    // A login name also works during an upgrade, before names can be searched.
+    // A login name also works while the search is unavailable.
     if (!exact) throw error;
     return { exact, isCertain: true, items: [] };
   }

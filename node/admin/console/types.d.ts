@@ -8,13 +8,10 @@ export interface Cluster {
   databases: Database[];
   repartition: Repartition | null;
   dataCenter: { name: string; number: number; phase: string; peers: DataCenterPeer[] } | null;
-  /** Missing on nodes before 0.4.0. */
-  advice?: Diagnosis[];
-  /** Missing on nodes before 0.5.0, like `rewind` and `capacity`. */
-  adviceIfExposed?: Diagnosis[];
-  rewind?: Rewind | null;
-  /** Missing on nodes before 0.6.0. */
-  balance?: Balance | null;
+  advice: Diagnosis[];
+  adviceIfExposed: Diagnosis[];
+  rewind: Rewind | null;
+  balance: Balance | null;
 }
 
 export interface Balance {
@@ -58,9 +55,8 @@ export interface ClusterNode {
     sessions: number;
     messagesPerSecond: number;
     problems: Diagnosis[];
-    capacity?: Diagnosis[];
-    /** Missing on nodes before 0.8.0. */
-    slowRequests?: SlowRequest[];
+    capacity: Diagnosis[];
+    slowRequests: SlowRequest[];
   } | null;
 }
 

@@ -62,7 +62,7 @@ function nodeRow({ name, state, leader, summary }) {
     "",
     element("th", "", name, ...(leader ? [element("small", "", "Raft leader")] : [])),
     element("td", "", badge(words(state), tone)),
-    element("td", "", summary?.version ?? (state === "unreachable" ? MISSING : "Older version")),
+    element("td", "", summary?.version ?? MISSING),
     element("td", "number", summary ? integer(summary.sessions) : MISSING),
     element("td", "number", summary ? rate(summary.messagesPerSecond) : MISSING),
   );
@@ -246,7 +246,7 @@ function slowRequests(nodes) {
 }
 
 /** @param {Diagnosis[]} advice */
-const items = (advice = []) => advice.map((one) => element("li", "", ...explain(one)));
+const items = (advice) => advice.map((one) => element("li", "", ...explain(one)));
 
 /**
  * Fills a card that is hidden while it is empty.

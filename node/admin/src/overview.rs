@@ -21,7 +21,7 @@ pub struct Traffic {
     pub interval_seconds: i64,
     /// Oldest first, from the start of the oldest running node.
     pub points: Vec<TrafficPoint>,
-    /// Nodes that did not respond, or are older than 0.5.0.
+    /// Nodes that did not respond.
     pub missing_nodes: Vec<String>,
 }
 
@@ -140,7 +140,7 @@ pub struct NodeOverview {
     pub state: &'static str,
     /// Whether the node leads the control group.
     pub leader: bool,
-    /// Null if the node is unreachable, or runs an older version that cannot report it.
+    /// Null if the node is unreachable.
     pub summary: Option<NodeSummary>,
 }
 

@@ -183,11 +183,9 @@ impl From<Error> for Problem {
             (Error::PushAddressRefused(_), _, Some(cause)) => {
                 Self::new(StatusCode::BAD_REQUEST, cause, error.to_string()).with_wire(code)
             }
-            (
-                Error::FeatureLevelTooLow(_) | Error::PushNotConfigured(_) | Error::Network(_),
-                _,
-                Some(cause),
-            ) => Self::new(StatusCode::CONFLICT, cause, error.to_string()).with_wire(code),
+            (Error::PushNotConfigured(_) | Error::Network(_), _, Some(cause)) => {
+                Self::new(StatusCode::CONFLICT, cause, error.to_string()).with_wire(code)
+            }
             (Error::RateLimited { .. }, _, Some(cause)) => {
                 Self::new(StatusCode::TOO_MANY_REQUESTS, cause, error.to_string())
             }

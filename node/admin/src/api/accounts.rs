@@ -63,8 +63,7 @@ pub(super) enum AccountOrPage {
 pub(super) struct Password {
     /// 1 to 256 bytes.
     password: String,
-    /// Whether clients ask the user to replace it. It then needs at least 8 characters, and feature level 5.
-    /// Default: false.
+    /// Whether clients ask the user to replace it. It then needs at least 8 characters. Default: false.
     temporary: Option<bool>,
 }
 

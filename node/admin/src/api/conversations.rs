@@ -258,7 +258,6 @@ pub(super) async fn list(
     let service = Arc::clone(&caller.service);
     let concerned = Concerned::from(&actor.account);
     let work = async move {
-        service.access.require_messenger()?;
         let query = lists::Query {
             token: query.token.as_deref(),
             limit,
@@ -306,7 +305,6 @@ pub(super) async fn search(
     let service = Arc::clone(&caller.service);
     let concerned = concerned(&actor.account, chat.as_ref());
     let work = async move {
-        service.access.require_messenger()?;
         let page = service.search.page(
             &actor,
             chat,
@@ -363,7 +361,6 @@ async fn change(
     }
     let service = Arc::clone(&caller.service);
     let work = async move {
-        service.access.require_messenger()?;
         let [read, clear, hide] = [read_number, cleared_number, hidden_number]
             .map(|given| given.map(|Integer(number)| Mid(number)));
         let change = MemberStateChange {
@@ -416,7 +413,6 @@ async fn list_receipts(
     let service = &caller.service;
     let limit = page_size(query.limit, 100, receipts::PAGE_MAX)?;
     let work = async {
-        service.access.require_messenger()?;
         Ok(service
             .receipts(&actor, &chat, query.token.as_deref(), limit)
             .await?)

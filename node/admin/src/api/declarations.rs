@@ -212,7 +212,7 @@ pub(super) async fn accounts(
 /// Creates or updates a private room that has no founder.
 ///
 /// Only the admin API changes its members and details. If the request fails, it may have taken effect in
-/// part; repeat it. It needs feature level 7.
+/// part; repeat it.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}", tag = "rooms", operation_id = "declareRoom",
     params(("room" = String, Path, description = "`name:` and your name for the room, 1 to 256 bytes.", example = "name:order-1001"), Namespace),
     request_body = RoomDeclaration,

@@ -57,7 +57,6 @@ pub(super) async fn list(
     let account = operations::account("account", &account)?;
     let service = &caller.service;
     let work = async {
-        service.access.require_messenger()?;
         service.accounts.require(&account).await?;
         let list = device_lists::list(&service.runtime, &account).await;
         let list = list.map_err(Problem::database)?;
@@ -108,7 +107,6 @@ pub(super) async fn remove(
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {
-        service.access.require_messenger()?;
         if service.accounts.remove_device(&owner, &device, None).await? {
             return Ok(StatusCode::NO_CONTENT);
         }

@@ -27,7 +27,7 @@ pub(super) struct RemoteConsumer {
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct RemoteStorage {
-    /// False without federation, below feature level 3, and until the node has measured the usage.
+    /// False without federation, and until the node has measured the usage.
     enforced: bool,
     /// Estimated database space of all other clusters.
     bytes: u64,
@@ -62,7 +62,7 @@ fn consumers(all: Vec<Consumer>) -> Vec<RemoteConsumer> {
 pub(super) async fn storage(caller: Caller<Read>) -> Result<Json<RemoteStorage>, Problem> {
     let databases = &caller.service.runtime.databases;
     let usage = databases.remote_storage.usage().borrow().clone();
-    let enforced = usage.is_some() && databases.counts_remote_storage();
+    let enforced = usage.is_some();
     let usage = usage.unwrap_or_default();
     let storage = RemoteStorage {
         enforced,

@@ -24,8 +24,7 @@ pub(super) struct NewInvitationCode {
     seconds: Option<u64>,
     /// A text for administrators, of at most 200 bytes.
     note: Option<String>,
-    /// The only tenant that the code admits to; needs feature level 4. Default: the token's tenant, or all if
-    /// it has none.
+    /// The only tenant that the code admits to. Default: the token's tenant, or all if it has none.
     domain: Option<String>,
 }
 

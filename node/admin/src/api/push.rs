@@ -128,7 +128,6 @@ pub(super) async fn unregister(
 
 /// Resolves a device ID, or else a `termtyp` whose clients are not named devices.
 async fn find_device(service: &Service, account: AccountId, name: &str) -> Result<DeviceId, Problem> {
-    service.access.require_privacy()?;
     service.accounts.require(&account).await?;
     let list = service.runtime.databases.device_list(&account).await;
     let list = list.map_err(Problem::database)?;

@@ -37,7 +37,6 @@ pub(super) async fn total(Actor { caller, principal }: Actor<Read>) -> Result<Js
 /// The request's timeout ends it if the list keeps changing.
 #[crate::boxed]
 async fn count(service: &Service, principal: &Principal) -> Result<UnreadTotal, Problem> {
-    service.access.require_messenger()?;
     // A conversation that changes between two pages is listed again.
     let mut counts = BTreeMap::new();
     let mut token = None;
