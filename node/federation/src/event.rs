@@ -148,7 +148,7 @@ impl Class {
     }
 }
 
-/// Returns whether version 0.2.0 can decode a write. All clusters must refuse the same events, and the
+/// Returns whether an event may carry a write. All clusters must refuse the same events, and the
 /// permissions cover only these.
 fn crosses_clusters(write: &Write) -> bool {
     matches!(
@@ -388,8 +388,7 @@ pub enum Body {
     Present(Bytes),
     /// The event is an erased message, or an edit of one or a reaction to one.
     Erased(Erasure),
-    /// Retention has deleted it. An edit or a reaction holds the signed header of its message. Version 0.2.0
-    /// refuses it.
+    /// Retention has deleted it. An edit or a reaction holds the signed header of its message.
     Expired(Option<Bytes>),
 }
 

@@ -133,15 +133,14 @@ pub fn mark_local(
     Ok(())
 }
 
-/// Marks a received event as sent by a user of this cluster, so that no other cluster pays for it. It needs
-/// `Feature::FederatedStorage`.
+/// Marks a received event as sent by a user of this cluster, so that no other cluster pays for it.
 pub fn mark_hosted(submission: &mut Submission) {
     if let Some(Federated::Received(received)) = Federated::of(submission) {
         submission.federated = Some(encode(&Federated::Hosted(received)).into());
     }
 }
 
-/// Charges the result of [`mark_local`] to the disk quota of another cluster. It needs `Feature::Partners`.
+/// Charges the result of [`mark_local`] to the disk quota of another cluster.
 pub fn mark_charged(submission: &mut Submission, payer: ClusterId) {
     if let Some(Federated::Local { scope, record, .. }) = Federated::of(submission) {
         submission.federated = Some(encode(&Federated::Charged { scope, record, payer }).into());

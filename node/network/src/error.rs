@@ -10,8 +10,8 @@ pub enum Error {
     Invitation(#[from] InvalidInvitation),
     #[error(transparent)]
     Record(#[from] tim_federation::Error),
-    /// Retry after the start or the upgrade.
-    #[error("federation is not active yet; retry when the cluster has started and is at feature level 2")]
+    /// Retry after the start.
+    #[error("federation is not active yet; retry when the cluster has started")]
     Inactive,
     /// Lasts until the configuration changes.
     #[error("cluster {0} is refused by federation.allow or federation.deny")]

@@ -1,8 +1,8 @@
 //! The cluster's key, and mutual TLS with it.
 //!
 //! Each side presents a self-signed certificate. Only its Ed25519 key counts, and the handshake proves
-//! possession of it. The ALPN protocol name carries the protocol version and the network name. If both sides
-//! know signing keys, they then exchange the proofs of theirs.
+//! possession of it. The ALPN protocol name carries the protocol version and the network name. Both sides
+//! then exchange the proofs of their signing keys.
 
 mod signing_key;
 
@@ -35,8 +35,6 @@ use zeroize::Zeroizing;
 const KEY_INFO_PREFIX: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
-/// Follows the version in the ALPN protocol of clusters that know signing keys.
-const SIGNING_KEYS: &str = "+key";
 const OTHER_NETWORK: &str = "it has another network name or protocol version";
 
 /// A cluster's identity in one network.
@@ -48,8 +46,6 @@ pub struct Identity {
     pub(crate) signing_key: Mutex<Option<Arc<SigningKey>>>,
     /// The cluster's record, once a directory node has signed one.
     pub(crate) record: Mutex<Option<Signed<ClusterRecord>>>,
-    /// The ALPN protocols in order of preference.
-    protocols: Vec<Vec<u8>>,
     certificate: CertificateDer<'static>,
     private_key: PrivateKeyDer<'static>,
     provider: Arc<CryptoProvider>,
@@ -67,11 +63,6 @@ impl Identity {
 
     /// Returns an identity without a signing key.
     pub fn new(network: &str, seed: &[u8; 32]) -> io::Result<Self> {
-        let protocols = vec![protocol(network, SIGNING_KEYS), protocol(network, "")];
-        Self::with_protocols(network, seed, protocols)
-    }
-
-    fn with_protocols(network: &str, seed: &[u8; 32], protocols: Vec<Vec<u8>>) -> io::Result<Self> {
         let pair = Ed25519KeyPair::from_seed_unchecked(seed).map_err(io::Error::other)?;
         let document = pair.to_pkcs8v1().map_err(io::Error::other)?;
         let signer = rcgen::KeyPair::try_from(document.as_ref()).map_err(io::Error::other)?;
@@ -89,7 +80,7 @@ impl Identity {
             .with_client_cert_verifier(verifier)
             .with_single_cert(vec![certificate.clone()], private_key.clone_key())
             .map_err(io::Error::other)?;
-        config.alpn_protocols.clone_from(&protocols);
+        config.alpn_protocols = vec![protocol(network)];
         config.send_tls13_tickets = 0;
         let key = Arc::new(Ed25519Key::from_seed(seed));
         Ok(Self {
@@ -99,7 +90,6 @@ impl Identity {
             directory_key: Keypair::ed25519_from_bytes(*seed).map_err(io::Error::other)?,
             signing_key: Mutex::default(),
             record: Mutex::default(),
-            protocols,
             certificate,
             private_key,
             provider,
@@ -122,7 +112,7 @@ impl Identity {
     ) -> io::Result<(Remote, server::TlsStream<S>)> {
         let mut stream = Box::pin(self.acceptor.accept(stream)).await?;
         let (_, connection) = stream.get_ref();
-        let bindings = self.bindings(connection, ["server", "client"])?;
+        let bindings = bindings(connection, ["server", "client"])?;
         let certificate = connection.peer_certificates().and_then(<[_]>::first);
         let certificate = certificate.ok_or_else(|| io::Error::other("no certificate"))?;
         let caller = cluster_of(certificate).map_err(io::Error::other)?;
@@ -140,24 +130,9 @@ impl Identity {
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let connector = self.connector(peer).map_err(io::Error::other)?;
         let mut stream = Box::pin(connector.connect(name, stream)).await.map_err(explain)?;
-        let bindings = self.bindings(stream.get_ref().1, ["client", "server"])?;
+        let bindings = bindings(stream.get_ref().1, ["client", "server"])?;
         let remote = Box::pin(self.exchange_proofs(&mut stream, peer, bindings)).await?;
         Ok((remote, stream))
-    }
-
-    /// Returns the connection's channel bindings, or `None` if the negotiated protocol has no signing keys.
-    fn bindings<D>(
-        &self,
-        connection: &ConnectionCommon<D>,
-        sides: [&str; 2],
-    ) -> io::Result<Option<Bindings>> {
-        let negotiated = connection
-            .alpn_protocol()
-            .ok_or_else(|| io::Error::other(OTHER_NETWORK))?;
-        let has_signing_keys = negotiated == protocol(&self.network, SIGNING_KEYS);
-        has_signing_keys
-            .then(|| Bindings::export(connection, sides))
-            .transpose()
     }
 
     fn connector(&self, peer: ClusterId) -> Result<TlsConnector, rustls::Error> {
@@ -170,7 +145,7 @@ impl Identity {
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_client_auth_cert(vec![self.certificate.clone()], self.private_key.clone_key())?;
-        config.alpn_protocols.clone_from(&self.protocols);
+        config.alpn_protocols = vec![protocol(&self.network)];
         Ok(TlsConnector::from(Arc::new(config)))
     }
 }
@@ -205,8 +180,16 @@ fn unreadable(path: &Path, error: &dyn std::error::Error) -> Report {
     .with_remedy("put the cluster's federation key in this file; `openssl rand -base64 32` creates one")
 }
 
-fn protocol(network: &str, extension: &str) -> Vec<u8> {
-    format!("tim/{PROTOCOL_VERSION}{extension}/{network}").into_bytes()
+fn protocol(network: &str) -> Vec<u8> {
+    format!("tim/{PROTOCOL_VERSION}+key/{network}").into_bytes()
+}
+
+/// Returns the connection's channel bindings. TLS itself accepts a peer that names no protocol.
+fn bindings<D>(connection: &ConnectionCommon<D>, sides: [&str; 2]) -> io::Result<Bindings> {
+    if connection.alpn_protocol().is_none() {
+        return Err(io::Error::other(OTHER_NETWORK));
+    }
+    Bindings::export(connection, sides)
 }
 
 fn explain(error: io::Error) -> io::Error {
@@ -375,7 +358,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn signing_keys_are_proved_in_both_directions_except_to_version_0_2() {
+    async fn signing_keys_are_proved_in_both_directions() {
         let rotated = |seed: u8| {
             let identity = identity("one", seed);
             let key = Ed25519Key::from_seed(&[seed + 10; 32]);
@@ -385,22 +368,15 @@ mod tests {
             *identity.signing_key.lock() = Some(Arc::new(SigningKey { key, certificate }));
             identity
         };
-        let old = Identity::with_protocols("one", &[3; 32], vec![b"tim/1/one".to_vec()]).unwrap();
         let alpha = rotated(1);
         let beta = rotated(2);
         let plain = identity("one", 4);
-        for (client, server, has_proofs) in [
-            (&alpha, &beta, true),
-            (&plain, &beta, true),
-            (&alpha, &old, false),
-            (&old, &alpha, false),
-        ] {
+        for (client, server) in [(&alpha, &beta), (&plain, &beta)] {
             let (near, far) = tokio::io::duplex(1 << 16);
             let joined = tokio::try_join!(client.connect(server.id, near), server.accept(far));
             let ((callee, mut near), (caller, mut far)) = joined.unwrap();
             for (remote, identity) in [(callee, server), (caller, client)] {
-                let expected = identity.key_certificate().filter(|_| has_proofs);
-                assert_eq!(remote.certificate(), expected.as_ref());
+                assert_eq!(remote.certificate(), identity.key_certificate().as_ref());
             }
             // Neither side has sent bytes that the other leaves unread.
             tokio::try_join!(near.write_u8(7), far.write_u8(8)).unwrap();

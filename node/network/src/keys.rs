@@ -11,7 +11,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_core::feature::Feature;
 use tim_federation::{Address, ClusterId, HostRecord, KeyCertificate, Peer as Quota};
 use tim_node_runtime::log_limit::LogLimit;
 use tim_node_runtime::periodic::Periodic;
@@ -122,13 +121,9 @@ impl Network {
         self.keys.newest.lock().peek(&cluster).cloned().flatten()
     }
 
-    /// Returns the certificate that a cluster's row should have. Below the required feature level the row
-    /// gets no new one, and only this node enforces the certificates that it has seen.
+    /// Returns the certificate that a cluster's row should have.
     pub(crate) fn key_for_row(&self, cluster: ClusterId, row: &Peer) -> Option<KeyCertificate> {
-        let features = self.runtime.databases.store().features();
-        let cached = self
-            .cached_key(cluster)
-            .filter(|_| features.enables(Feature::ClusterKeyRotation));
+        let cached = self.cached_key(cluster);
         KeyCertificate::newest([row.key.as_ref(), cached.as_ref()], self.root_key(cluster))
     }
 

@@ -13,18 +13,12 @@ use std::hash::Hash;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
-use tim_catalogue::{Report, node as causes};
-use tim_core::feature::Feature;
+use tim_catalogue::Report;
 use tim_federation::{Address, ClusterId, Ed25519Key};
 use tim_node_runtime::Runtime;
-use tim_node_runtime::health::{Component, Effect};
 use tokio::sync::{broadcast, watch};
 
 const CHANGES_MAX: usize = 4_096;
-const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A longer wait for the feature level is reported.
-const LEVEL_EXPECTED: Duration = Duration::from_secs(10);
 
 /// The node's listeners for other clusters, with their ports filled in.
 #[derive(Debug, Clone, Copy)]
@@ -69,8 +63,7 @@ pub(crate) fn cache<K: Hash + Eq, V>(capacity: usize) -> Mutex<LruCache<K, V>> {
 }
 
 impl Network {
-    /// Creates the handle. It dials nothing until [`Self::activate`] is called and the feature level allows
-    /// it.
+    /// Creates the handle. It dials nothing until [`Self::activate`] is called.
     pub fn new(runtime: Arc<Runtime>, identity: Identity, listening: Listening) -> Result<Arc<Self>, Report> {
         let settings = Settings::parse(&runtime.config.federation, identity.id)?;
         let network = Arc::new_cyclic(|this| Self {
@@ -160,46 +153,14 @@ impl Network {
         self.has_databases.send_replace(true);
     }
 
-    /// Whether the databases are open and the feature level enables federation.
+    /// Whether [`Self::activate`] has been called.
     pub fn is_active(&self) -> bool {
         *self.has_databases.borrow()
-            && self
-                .runtime
-                .databases
-                .store()
-                .features()
-                .enables(Feature::Federation)
     }
 
     #[crate::boxed]
     pub async fn until_active(&self) {
-        self.until_activated().await;
-        while !self.is_active() {
-            tokio::time::sleep(LEVEL_POLL_INTERVAL).await;
-        }
-    }
-
-    async fn until_activated(&self) {
         // The sender lives as long as `self`.
         let _ = self.has_databases.subscribe().wait_for(|has| *has).await;
-    }
-
-    /// Reports a long wait for the feature level. Never returns.
-    #[crate::boxed]
-    pub async fn report_inactivity(self: Arc<Self>) {
-        self.until_activated().await;
-        if tokio::time::timeout(LEVEL_EXPECTED, self.until_active())
-            .await
-            .is_err()
-        {
-            let observed = format!("it needs feature level {}", Feature::Federation.level().0);
-            let report = Report::new(&causes::FEDERATION_INACTIVE, observed);
-            self.runtime
-                .health
-                .raise(Component::Federation, Effect::Told, report);
-            self.until_active().await;
-            self.runtime.health.clear(&Component::Federation);
-        }
-        std::future::pending::<()>().await;
     }
 }

@@ -6,14 +6,13 @@ use crate::links::{CONNECT_TIMEOUT, records};
 use crate::{Error, Network};
 use futures::FutureExt as _;
 use futures::future::join_all;
-use standing::Standing;
+use standing::{Standing, TOO_OLD, supported};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
 use tim_config::FederationPartner;
 use tim_core::backoff::Backoff;
-use tim_core::feature::Feature;
 use tim_federation::ClusterId;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect};
@@ -57,15 +56,6 @@ struct Rounds {
 }
 
 impl Network {
-    /// Whether every node can host a partner's addresses.
-    pub fn supports_partners(&self) -> bool {
-        self.runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::Partners)
-    }
-
     /// Returns how many addresses this cluster hosts for a partner at most, or `None` for another cluster.
     pub fn guest_limit(&self, cluster: ClusterId) -> Option<usize> {
         Some(self.settings().partner(cluster)?.addresses_max as usize)
@@ -162,7 +152,6 @@ impl Network {
                 partner.relay_port
             ))
         });
-        let follows_terms = databases.store().features().enables(Feature::DerivedAccess);
         Ok(PartnershipReply {
             is_partner: true,
             addresses: addresses.try_into().unwrap_or(u32::MAX),
@@ -170,9 +159,9 @@ impl Network {
             is_storage_full: databases.remote_storage.is_full_for(caller),
             has_client_url: self.client_url().is_some(),
             relay: relay.unwrap_or_default(),
-            limits_outages: follows_terms,
+            limits_outages: true,
             rewind_epoch: databases.rewind_epoch(),
-            capabilities: follows_terms.then(|| self.capabilities()),
+            capabilities: Some(self.capabilities()),
         })
     }
 
@@ -187,11 +176,8 @@ impl Network {
 
     /// Returns the cause and the remedy of a partner's problem.
     fn problem(&self, standing: &Standing, partner: &FederationPartner) -> Option<String> {
-        let has_limit = self.runtime.config.federation.standby_outage_seconds > 0;
         let problem = standing.problem(partner.addresses_max);
-        problem
-            .or_else(|| standing.ignored_limit().filter(|_| has_limit))
-            .or_else(|| standing.losses(&self.capabilities()))
+        problem.or_else(|| standing.losses(&self.capabilities()))
     }
 
     pub(crate) fn partner_statuses(&self) -> Vec<Partner> {
@@ -309,10 +295,6 @@ impl Network {
     }
 
     async fn request_offer(&self, cluster: ClusterId, has_changed: bool) -> Result<PartnershipReply, String> {
-        let level = Feature::Partners.level();
-        if !self.supports_partners() {
-            return Err(format!("this cluster must reach feature level {level} first"));
-        }
         let channel = self.channel(cluster).await.map_err(|error| match error {
             Error::Unreachable { reason, .. } => format!("{reason}; check its ID, and that it runs"),
             other => other.to_string(),
@@ -320,10 +302,8 @@ impl Network {
         let mut client = records(channel);
         let call = client.partnership(PartnershipRequest { has_changed }).boxed();
         match timeout(CONNECT_TIMEOUT, call).await {
-            Ok(Ok(reply)) => Ok(reply.into_inner()),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(format!(
-                "it must be upgraded to version 0.7.0 and feature level {level}"
-            )),
+            Ok(Ok(reply)) => supported(reply.into_inner()),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(TOO_OLD.to_owned()),
             Ok(Err(status)) => Err(format!("its call failed with status {:?}", status.code())),
             Err(_) => Err("its call timed out".to_owned()),
         }

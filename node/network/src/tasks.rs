@@ -10,8 +10,6 @@ pub fn list() -> Vec<Task> {
     vec![
         Task::job(Kind::AddressPublication, "Publishes all hosted addresses")
             .runs(|network| Arc::clone(network).publish_hosted()),
-        Task::driver("federation start", "Reports a long wait for the feature level")
-            .runs(|network| Arc::clone(network).report_inactivity()),
         Task::driver("federation directory", "Runs the directory on the elected node")
             .after(|network| network.until_active())
             .runs(|network| Arc::clone(network).stand_for_directory()),

@@ -44,7 +44,6 @@ pub(super) async fn ship(border: &Border, peer: &Member, database: &DatabaseName
     let sender = Sender { border, peer };
     Periodic::new(&border.runtime.health, "border mailboxes", IDLE_INTERVAL)
         .subject(format!("{database} to {}", peer.name))
-        .when(|| border.service.mailboxes.may_exist())
         .run_with(Instant::now(), |busy_until, task| {
             sender.ship_owed(database, busy_until, task)
         })
@@ -74,11 +73,9 @@ impl Job for Sender<'_> {
     }
 
     fn may_run(&self, database: &DatabaseName) -> bool {
-        self.border.service.mailboxes.may_exist()
-            && self
-                .border
-                .runtime
-                .owns(Duty::BorderGateway(database, self.peer.number))
+        self.border
+            .runtime
+            .owns(Duty::BorderGateway(database, self.peer.number))
     }
 
     fn pass<'a>(&'a self, run: &'a mut Run<'_>) -> Pass<'a> {
@@ -229,9 +226,6 @@ impl mailboxes_server::Mailboxes for Receiver {
     ) -> Result<Response<MergeMailboxesResponse>, Status> {
         let peer = crate::caller(&request)?;
         let mailboxes = &self.0.service.mailboxes;
-        if !mailboxes.may_exist() {
-            return Err(Status::unavailable("feature level 3 is not active yet"));
-        }
         let shipments = request.get_ref().shipments.iter().map(|bytes| {
             let shipment = Shipment::decode(bytes)?;
             Some((shipment.id, Operation::Merge(Box::new(shipment))))

@@ -13,7 +13,6 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
 use tim_core::border::sweep::{Kind, PeerProgress, Range, Step, Sweep, is_synced};
-use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::Runtime;
@@ -168,12 +167,6 @@ impl<'a> Pass<'a> {
         self.sweep.step() == Step::Done
     }
 
-    fn peer_compares(&self, kind: Kind) -> bool {
-        let level = self.data_centers.feature_level(self.peer.number);
-        !matches!(kind, Kind::Registers | Kind::Cursors)
-            || level.is_some_and(|level| level.enables(Feature::Convergence))
-    }
-
     /// Takes one step and pauses. Returns whether the pass made progress. It never skips a slot, because its
     /// callers need all of them compared.
     async fn advance(&mut self, pace: Duration) -> bool {
@@ -213,10 +206,6 @@ impl<'a> Pass<'a> {
     async fn step(&mut self, pace: Duration, slots_max: u32) -> Result<Duration, Report> {
         let peer = [attribute(&names::BORDER_PEER, self.peer.name.clone())];
         let pause = match self.sweep.step() {
-            Step::Compare(range) if !self.peer_compares(range.kind) => {
-                self.sweep.compared(range.until, Vec::new());
-                Duration::ZERO
-            }
             Step::Compare(range) => {
                 let until = range.until.min(Slot(range.from.0 + slots_max));
                 let found = compare::compare(self.runtime, self.peer, Range { until, ..range }).await?;

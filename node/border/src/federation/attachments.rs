@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use std::sync::Arc;
 use tim_core::border::shipping::Answer;
-use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, MessageKey, Seq};
 use tim_federation::{Address, ClusterId, Conversation};
 use tim_node_runtime::peers::malformed;
@@ -136,9 +135,8 @@ impl Attachments for Handler {
             return Ok(Response::new(ReadPieceResponse::default()));
         };
         let data = attachments.read_piece(&download, request.offset, length).await;
-        let features = federation.runtime.databases.store().features();
         let mut sha256 = Bytes::new();
-        if request.wants_sha256 && is_other_host && features.enables(Feature::ReplicatedAttachments) {
+        if request.wants_sha256 && is_other_host {
             let hash = attachments.sha256(&sender, &download).await;
             sha256 = Bytes::copy_from_slice(&hash.map_err(unavailable)?);
         }

@@ -119,9 +119,6 @@ impl Records for Server {
         request: Request<PartnershipRequest>,
     ) -> Result<Response<PartnershipReply>, Status> {
         let network = &self.0.network;
-        if !network.supports_partners() {
-            return Err(Status::unimplemented("the cluster's feature level is too low"));
-        }
         let offer = network.offer_to(caller(&request)?, request.get_ref().has_changed);
         Ok(Response::new(offer.await?))
     }

@@ -7,25 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_config::Federation;
 use tim_core::duty::Needs;
-use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::id::NodeName;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 /// Keeps the other nodes from starting a directory when the first choice starts a moment later.
 const TAKEOVER_DELAY: Duration = Duration::from_secs(1);
-const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the first choice while it serves, and otherwise the node with the highest ordinal. Version 0.2.0
-/// runs the directory only as the first choice.
-fn elect<'a>(
-    serving: impl Iterator<Item = &'a NodeName>,
-    config: &Federation,
-    is_old: impl Fn(&NodeName) -> bool,
-) -> Option<&'a NodeName> {
+/// Returns the first choice while it serves, and otherwise the node with the highest ordinal.
+fn elect<'a>(serving: impl Iterator<Item = &'a NodeName>, config: &Federation) -> Option<&'a NodeName> {
     let is_first_choice = |name: &NodeName| config.is_directory_node(name.as_str());
-    serving
-        .filter(|name| is_first_choice(name) || !is_old(name))
-        .max_by_key(|name| (is_first_choice(name), name.as_str().len(), *name))
+    serving.max_by_key(|name| (is_first_choice(name), name.as_str().len(), *name))
 }
 
 impl Network {
@@ -47,13 +38,7 @@ impl Network {
                 .keys()
                 .find(|name| config.is_directory_node(name.as_str()))
         };
-        let is_old = |name: &NodeName| {
-            let link = self.runtime.peers.links().standing(name);
-            link.is_some_and(|link| {
-                !FeatureLevel::clamped(link.peer().version).enables(Feature::ClusterKeyRotation)
-            })
-        };
-        elect(serving, config, is_old).or_else(first_choice).cloned()
+        elect(serving, config).or_else(first_choice).cloned()
     }
 
     pub(crate) fn is_elected(&self) -> bool {
@@ -68,29 +53,11 @@ impl Network {
         let mut cutoffs = self.runtime.cutoffs.subscribe();
         while self.is_elected() != wanted {
             tokio::select! {
-                Ok(()) = members.changed() => {}
-                Ok(()) = cutoffs.changed() => {}
-                () = self.probe_elected().boxed() => {}
-            }
-        }
-    }
-
-    /// During an upgrade, opens a link to an elected standby, whose handshake reveals its version. Otherwise
-    /// it never returns.
-    async fn probe_elected(&self) {
-        let features = self.runtime.databases.store().features();
-        let config = &self.runtime.config.federation;
-        match self
-            .elected()
-            .filter(|_| !features.enables(Feature::ClusterKeyRotation))
-        {
-            Some(name) if !config.is_directory_node(name.as_str()) => {
-                if name != self.runtime.name {
-                    drop(self.runtime.peers.links().link(&name).await);
-                }
-                sleep(PROBE_INTERVAL).await;
-            }
-            _ => std::future::pending().await,
+                            Ok(()) = members.changed() => {}
+                            Ok(()) = cutoffs.changed() => {}
+                            // The membership stops changing when the node shuts down.
+            else => std::future::pending().await,
+                        }
         }
     }
 
@@ -129,14 +96,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_choice_is_elected_and_otherwise_the_highest_upgraded_ordinal() {
+    fn first_choice_is_elected_and_otherwise_the_highest_ordinal() {
         for (configured, serving, expected) in [
             ("", "chat-0 chat-1 chat-10", Some("chat-0")),
             ("", "chat-1 chat-10 chat-9", Some("chat-10")),
             ("rome", "paris rome chat-0", Some("rome")),
-            ("", "old-0 chat-1", Some("old-0")),
-            ("", "chat-1 old-1000", Some("chat-1")),
-            ("", "old-1", None),
+            ("", "", None),
         ] {
             let config = Federation {
                 network: "test".to_owned(),
@@ -148,11 +113,7 @@ mod tests {
                     .split_whitespace()
                     .map(|name| NodeName::new(name).unwrap()),
             );
-            let is_old = |name: &NodeName| name.as_str().starts_with("old");
-            assert_eq!(
-                elect(serving.iter(), &config, is_old).map(NodeName::as_str),
-                expected
-            );
+            assert_eq!(elect(serving.iter(), &config).map(NodeName::as_str), expected);
         }
     }
 }

@@ -76,16 +76,13 @@ impl Identity {
     }
 
     /// Sends this cluster's proof and reads the peer's, each prefixed with its length. A cluster without a
-    /// signing key sends an empty one. `bindings` is `None` for a peer that does not support signing keys.
+    /// signing key sends an empty one.
     pub(super) async fn exchange_proofs(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
         cluster: ClusterId,
-        bindings: Option<Bindings>,
+        bindings: Bindings,
     ) -> io::Result<Remote> {
-        let Some(bindings) = bindings else {
-            return Ok(Remote { cluster, proof: None });
-        };
         let own = self.signing_key().map_or_else(Bytes::new, |signing_key| {
             let proof = KeyProof {
                 certificate: signing_key.certificate.clone(),

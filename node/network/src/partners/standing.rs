@@ -1,7 +1,9 @@
 //! What this node knows about one partner.
 
-use tim_core::feature::Feature;
 use tim_proto::federation::v1::{PartnershipReply, StandbyCapabilities};
+
+pub(super) const TOO_OLD: &str = "it is too old; ask its administrator to upgrade it to 0.8.0 or later, \
+    and to remove upgrade.hold_feature_level";
 
 /// Whether a partner can be the standby of this cluster's users.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,21 +84,7 @@ impl Standing {
         is_valid.then_some(relay)
     }
 
-    /// Returns the problem of a standby that would serve guests through an outage of any length.
-    pub(super) fn ignored_limit(&self) -> Option<String> {
-        let offer = self.offer.as_ref()?;
-        let is_standby = offer.addresses > 0 || offer.addresses_max > 0;
-        (is_standby && !offer.limits_outages).then(|| {
-            format!(
-                "it ignores federation.standby_outage_seconds; ask its administrator to upgrade to version 0.8.0 and \
-                 feature level {}",
-                Feature::DerivedAccess.level()
-            )
-        })
-    }
-
-    /// Returns what this cluster's users would lose in a failover, and the remedy. A partner below feature
-    /// level 7 reports no capabilities.
+    /// Returns what this cluster's users would lose in a failover, and the remedy.
     pub(super) fn losses(&self, own: &StandbyCapabilities) -> Option<String> {
         let offer = self.offer.as_ref();
         let offer = offer.filter(|offer| offer.addresses > 0 || offer.addresses_max > 0)?;
@@ -177,6 +165,14 @@ fn calls_for_comparison(earlier: Option<&PartnershipReply>, offer: &PartnershipR
         || (earlier.addresses > 0 && offer.addresses == 0)
 }
 
+/// Refuses the offer of a partner that would serve guests through an outage of any length.
+pub(super) fn supported(offer: PartnershipReply) -> Result<PartnershipReply, String> {
+    if offer.is_partner && !offer.limits_outages {
+        return Err(TOO_OLD.to_owned());
+    }
+    Ok(offer)
+}
+
 fn state_of(offer: &PartnershipReply) -> PartnerState {
     if !offer.is_partner {
         PartnerState::OneSided
@@ -224,6 +220,19 @@ mod tests {
             assert!(expected.iter().all(|part| text.contains(part)), "{text}");
             assert_eq!(standing.losses(&can(0, 0, &[])), None);
         }
+    }
+
+    #[test]
+    fn partner_that_ignores_the_outage_limit_is_refused_with_the_remedy() {
+        let offer = |is_partner, limits_outages| PartnershipReply {
+            is_partner,
+            limits_outages,
+            ..PartnershipReply::default()
+        };
+        assert_eq!(supported(offer(true, false)), Err(TOO_OLD.to_owned()));
+        assert_eq!(supported(offer(true, true)), Ok(offer(true, true)));
+        // A cluster that does not list the caller sets no field.
+        assert_eq!(supported(offer(false, false)), Ok(offer(false, false)));
     }
 
     #[test]

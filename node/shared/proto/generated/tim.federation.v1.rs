@@ -120,7 +120,7 @@ pub struct PartnershipReply {
     /// HOST:PORT of the callee's relay for the caller, if it has one.
     #[prost(string, tag = "6")]
     pub relay: ::prost::alloc::string::String,
-    /// Whether the callee enforces `StandbyRequest.outage_seconds`.
+    /// Whether the callee enforces `StandbyRequest.outage_seconds`. A partner that does not is refused.
     #[prost(bool, tag = "7")]
     pub limits_outages: bool,
     /// It changes when a database of the callee has gone back in time.

@@ -9,7 +9,6 @@ use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::{ATTACHMENT_COPY_STALLED, DATA_CENTER_RETIRING};
 use tim_core::duty::Duty;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, MessageKey, Mid, ViewHash};
 use tim_core::placement;
 use tim_node_runtime::datacenters::{Link, Member, Retirement};
@@ -153,13 +152,7 @@ fn decode(listed: ListedAttachment) -> Option<SentFile> {
 
 impl Comparisons<'_> {
     fn is_responsible(&self) -> bool {
-        let runtime = &self.border.runtime;
-        runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::ReplicatedAttachments)
-            && runtime.owns(Duty::AttachmentCopies)
+        self.border.runtime.owns(Duty::AttachmentCopies)
     }
 
     /// Follows the peer's link and retirement, whose deadlines must not wait for a comparison.

@@ -9,7 +9,6 @@ use futures::future::join_all;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::border::registration::{Change, Electorate, Handover, Message as _, Standing};
-use tim_core::feature::Feature;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::clock;
 use tim_proto::border::v1::StandingRequest;
@@ -66,7 +65,7 @@ impl BorderLink {
         if !names.is_empty() && names != *logged {
             tracing::info!(
                 data_centers = names.join(", "),
-                "the voters on new accounts change once these are reachable, active and at feature level 5, set data_center.majority_registration and list the same members"
+                "the voters on new accounts change once these are reachable and active, set data_center.majority_registration and list the same members"
             );
         }
         *logged = names;
@@ -75,9 +74,7 @@ impl BorderLink {
     /// Returns whether a majority creates accounts, or is meant to. An adopted electorate binds, whatever the
     /// configuration says.
     pub(super) fn wants_majority(&self, record: &Record) -> bool {
-        let features = self.border.runtime.databases.store().features();
-        let is_chosen = self.config.load().majority_registration || !record.electorates.is_empty();
-        is_chosen && features.enables(Feature::NameVotes)
+        self.config.load().majority_registration || !record.electorates.is_empty()
     }
 
     /// Returns `None` while this data centre cannot vote.

@@ -6,17 +6,13 @@ use super::activation::Activation;
 use super::lifecycle::FAST_POLL_INTERVAL;
 use super::nodes::Nodes;
 use super::record::Record;
-use super::storage::{attempt, open};
 use crate::datacenters::{join, sweep};
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::backoff::Backoff;
-use tim_core::feature::Feature;
-use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::{Phase, Topology};
 use tim_node_runtime::periodic::Periodic;
-use tim_store::level;
 use tokio::time::sleep;
 
 /// Nodes learn of a retirement at different times, so its owed rows are dropped repeatedly, at doubling
@@ -25,20 +21,7 @@ const CLEANUP_INTERVAL: Backoff = Backoff::from_millis(2_000, 600_000);
 
 impl BorderLink {
     /// Stores the first record. Call it only when every node is configured. Returns whether it succeeded.
-    pub(super) async fn activate(&self, activation: Activation, holds_data: bool) -> bool {
-        let databases = &self.border.runtime.databases;
-        if !holds_data {
-            // The usual delay protects existing data from an older node that is just starting.
-            let level = StoredLevel::at(Feature::DataCenters.level());
-            for database in open(databases) {
-                if let Some(stored) = level::stored(&database).filter(|stored| stored.active < level.active) {
-                    attempt(level::replace(&database, stored, level)).await;
-                }
-            }
-        }
-        if !databases.store().features().enables(Feature::DataCenters) {
-            return false;
-        }
+    pub(super) async fn activate(&self, activation: Activation) -> bool {
         let own = self.data_centers().own();
         let first = match activation {
             Activation::Found => Record::founding(&own, rand::random(), self.config.load().resync),

@@ -116,7 +116,7 @@ impl BorderLink {
             (Err(report), _) => report,
             (Ok(_), Some(obstacle)) => waiting(obstacle),
             (Ok(activation), None) => {
-                if control.is_leader && self.activate(activation, holds_data).await {
+                if control.is_leader && self.activate(activation).await {
                     return Duration::ZERO;
                 }
                 waiting("waiting for the control group's leader to enable replication")

@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 use tim_cluster::control::ControlStatus;
 use tim_cluster::links::CALL_TIMEOUT;
 use tim_core::border::registration::Electorate;
-use tim_core::feature::upgrade::Support;
-use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::id::{DataCenterNumber, NodeName};
 use tim_node_runtime::Runtime;
 use tim_proto::peer::v1::FeaturesReply;
@@ -47,16 +45,10 @@ impl Nodes {
 
     /// Describes a node that keeps data centre `own` from replicating.
     pub(super) fn obstacle(&self, own: DataCenterNumber) -> Option<String> {
-        let limit = |reply: &FeaturesReply| {
-            Support::reported(FeatureLevel::clamped(reply.supported), reply.hold).limit()
-        };
         self.0.iter().find_map(|(name, reply)| match reply {
             None => Some(format!("node {name} is unreachable")),
             Some(reply) if reply.data_center != u32::from(own.0) => {
                 Some(format!("node {name} is not configured as this data centre"))
-            }
-            Some(reply) if !limit(reply).enables(Feature::DataCenters) => {
-                Some(format!("node {name} sets upgrade.hold_feature_level"))
             }
             Some(_) => None,
         })

@@ -26,7 +26,7 @@ pub(super) struct Record {
     pub(super) synced: Option<u64>,
     /// Every member that was ever configured, by number.
     pub(super) members: BTreeMap<u8, Recorded>,
-    /// The voters on new accounts. Empty below feature level 5.
+    /// The voters on new accounts. Empty until a majority has been chosen.
     #[serde(default, skip_serializing_if = "Electorates::is_empty")]
     pub(super) electorates: Electorates,
 }

@@ -4,16 +4,14 @@ use super::record::Record;
 use crate::Border;
 use tim_catalogue::Report;
 use tim_config::DataCenter;
-use tim_core::feature::Feature;
 use tim_core::id::DataCenterNumber;
 use tim_node_runtime::datacenters::Phase;
 use tim_node_runtime::datacenters::Retirement::{NotRequested, Ready, Waiting};
 
 /// As [`Record::adopt`], but a peer in service stays so until its retirement is [`Ready`].
 pub(super) fn adopt(border: &Border, record: &mut Record, config: &DataCenter) -> Option<Report> {
-    let features = border.runtime.databases.store().features();
     // A data centre that is catching up may need the retirement in order to become active.
-    if !features.enables(Feature::ReplicatedAttachments) || record.phase() != Phase::Active {
+    if record.phase() != Phase::Active {
         return record.adopt(config);
     }
     let data_centers = &border.data_centers;

@@ -38,7 +38,7 @@ pub(super) async fn compare(runtime: &Runtime, peer: &Member, range: Range) -> R
         client.hash_range(request).await
     })
     .await?;
-    let compares_encryption = range.kind == Kind::Registers && !reply.hashes_with_encryption.is_empty();
+    let compares_encryption = range.kind == Kind::Registers;
     let hashes = if compares_encryption {
         page.digests.iter_mut().for_each(Digest::hash_encryption);
         reply.hashes_with_encryption

@@ -38,8 +38,11 @@ impl Attempt<'_> {
         clusters.remove(&network.id());
         let mut work: Vec<Work> = clusters.into_iter().map(Work::Announce).collect();
         if service.addresses.hosting_state(&host).is_none() {
-            let may_keep = host.guest().is_some() && service.addresses.stores_confirmations();
-            work.push(if may_keep { Work::Retire } else { Work::Erase });
+            work.push(if host.guest().is_some() {
+                Work::Retire
+            } else {
+                Work::Erase
+            });
             return Ok(work);
         }
         work.extend(host.is_retired().then_some(Work::Retire));

@@ -7,7 +7,6 @@ use crate::federation::Federation;
 use bytes::Bytes;
 use std::time::Duration;
 use tim_core::backoff::Backoff;
-use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Mid};
 use tim_federation::{Address, ClusterId};
 use tim_node_network::MESSAGE_BYTES_MAX;
@@ -137,11 +136,6 @@ fn first_pass(other: ClusterId, is_final: bool) -> FilesPass {
         last: None,
         idle_passes: 0,
     }
-}
-
-fn is_enabled(federation: &Federation) -> bool {
-    let features = federation.runtime.databases.store().features();
-    features.enables(Feature::ReplicatedAttachments)
 }
 
 impl Attempt<'_> {
@@ -307,11 +301,6 @@ pub(super) async fn answer(
 ) -> Result<OfferFilesResponse, Status> {
     let service = &federation.service;
     let network = &federation.network;
-    if !is_enabled(federation) {
-        return Err(Status::unimplemented(
-            "copies of attachments need feature level 3",
-        ));
-    }
     let address = decode_address(&request.address).filter(|_| request.files.len() <= OFFERED_MAX);
     let address = address.ok_or_else(malformed)?;
     let host = service

@@ -185,9 +185,7 @@ impl Attempt<'_> {
         // A standby that has copied the address again, or was restored, may lack files that it had.
         if let Some(known) = host.standby().filter(|_| state == Some(StandbyState::Active)) {
             let is_restored = known.epochs.standby != response.rewind_epoch;
-            if known.state != StandbyState::Active
-                || (is_restored && service.addresses.stores_confirmations())
-            {
+            if known.state != StandbyState::Active || is_restored {
                 self.restart_offers(other, false).await?;
             }
         }

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::duty::Duty;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::periodic::Periodic;
@@ -24,9 +23,8 @@ const PARTNER_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct Passes {
-    /// The rewind epoch, the feature level and [`Self::partner_changes`] at each database's last pass. A
-    /// higher level stores more of a sync.
-    last: BTreeMap<DatabaseName, (u64, FeatureLevel, u64)>,
+    /// The rewind epoch and [`Self::partner_changes`] at each database's last pass.
+    last: BTreeMap<DatabaseName, (u64, u64)>,
     partner_changes: u64,
     /// When that last changed.
     changed: Option<Instant>,
@@ -52,8 +50,7 @@ async fn queue_due(federation: &Federation, passes: &mut Passes) -> Result<(), R
         passes.partner_changes = changes;
         passes.changed = Some(Instant::now());
     }
-    let level = databases.store().features().level();
-    let current = (databases.rewind_epoch(), level, passes.partner_changes);
+    let current = (databases.rewind_epoch(), passes.partner_changes);
     let mut result = Ok(());
     for name in databases.migrated() {
         let is_due = passes.last.get(&name) != Some(&current) && runtime.owns(Duty::Hosting(&name));

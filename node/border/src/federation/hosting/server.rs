@@ -51,6 +51,12 @@ impl Hosting for Handler {
         }
         if let Some(standby) = &request.standby {
             let key = CredentialKey::of(standby).ok_or_else(|| invalid("a credential key has 32 bytes"))?;
+            // Without a version, a delayed sync could undo a revocation.
+            if standby.key_version <= 0 {
+                return Err(Status::failed_precondition(
+                    "a credential key needs a version; upgrade the calling cluster to 0.8.0 or later",
+                ));
+            }
             let addresses = &service.addresses;
             if standby.is_deleted {
                 addresses
@@ -80,7 +86,7 @@ impl Hosting for Handler {
         if host.record.hosts.contains(&peer) {
             response.is_guest = host.guest().is_some();
             if let Some((guest, standby)) = host.guest().zip(request.standby.as_ref())
-                && (1..guest.confirmation.key_version).contains(&standby.key_version)
+                && standby.key_version < guest.confirmation.key_version
             {
                 response.newer_key_version = guest.confirmation.key_version;
             }

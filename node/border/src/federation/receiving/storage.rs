@@ -15,14 +15,13 @@ use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::remote_usage::RemoteRecord;
 use tim_telemetry::{attribute, counter, names, observe_u64};
-use tokio::time::sleep;
 
 /// The charge for a [`RemoteRecord::Participant`].
 const PARTICIPANT_BYTES: u64 = 4 << 10;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 /// Measuring takes at most this fraction of the time.
 const MEASURING_SHARE: u32 = 50;
-/// Time for every node to learn of the feature level, and to stop storing uncounted events.
+/// Keeps the first pass from competing with the start of the node.
 const COUNT_DELAY: Duration = Duration::from_secs(30);
 const COUNT_INTERVAL: Duration = Duration::from_hours(1);
 
@@ -84,8 +83,7 @@ pub(super) async fn accept<'a>(
 pub(super) fn is_exempt(federation: &Federation, access: &Access, event: &Event) -> bool {
     let origin = event.header().origin;
     let host = access.host(&event.header().sender);
-    federation.runtime.databases.counts_remote_storage()
-        && federation.runtime.config.limits.stored_bytes_per_account_max == 0
+    federation.runtime.config.limits.stored_bytes_per_account_max == 0
         && is_hosted_here(federation, host)
         && host.is_some_and(|host| host.guest().is_none() && host.record.hosts.contains(&origin))
 }
@@ -104,9 +102,7 @@ async fn reserve(
         // Any holder could withhold a message in this way, so it must be one that only a copy needs, or too
         // old to be owed.
         let is_old = || event.id().mid.timestamp_ns() < clock::wall_ns() - OWED_FOR_NS;
-        if matches!(transfer.body, Body::Expired(_))
-            && !(databases.counts_remote_storage() && (access.serves_one_copy || is_old()))
-        {
+        if matches!(transfer.body, Body::Expired(_)) && !(access.serves_one_copy || is_old()) {
             return Ok((reservations, Some(Obstacle::Unproven)));
         }
         let is_content = matches!(&transfer.body, Body::Present(body) if !body.is_empty());
@@ -192,13 +188,10 @@ async fn measure(federation: &Federation) {
         .await;
 }
 
-/// One node charges the events that were stored below feature level 3. Never returns.
+/// One node charges the events whose stored format names no payer. Never returns.
 #[crate::boxed]
 pub(in crate::federation) async fn count_older(federation: Federation) {
     let runtime = &federation.runtime;
-    while !runtime.databases.counts_remote_storage() {
-        sleep(COUNT_DELAY).await;
-    }
     let schedule = Schedule::per_cluster(COUNT_INTERVAL).after(COUNT_DELAY);
     jobs::repeat(runtime, &Counting(runtime), schedule).await;
 }
