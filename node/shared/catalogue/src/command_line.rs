@@ -328,7 +328,7 @@ causes! {
         name: "cluster_key_not_rotated",
         reason: "ClusterKeyNotRotated",
         what: "The federation key was not rotated.",
-        why: "The cluster is not federated, not running or below feature level 3, its key file is damaged, or the root key is not that of its first rotation.",
+        why: "The cluster is not federated or not running, its key file is damaged, or the root key is not that of its first rotation.",
         meaning: "The cluster's key is unchanged.",
         remedy: "correct the cause, and run tim rotate federation-key again",
         severity: Stays,

@@ -167,7 +167,7 @@ causes! {
         name: "rotation_refused",
         reason: "RotationRefused",
         what: "The storage key cannot be rotated.",
-        why: "The requested generation is invalid, the operator does not manage the Secret, or the cluster's feature level is too low.",
+        why: "The requested generation is invalid, or the operator does not manage the Secret.",
         meaning: "No key was added. The cluster continues with its current key.",
         remedy: "correct what the message names, or remove the annotation timcluster.io/storage-key-generation",
         severity: Stays,

@@ -483,15 +483,6 @@ causes! {
         severity: Stays,
     }
 
-    FEDERATION_INACTIVE = "TIM-N175" {
-        name: "federation_inactive",
-        reason: "FederationInactive",
-        what: "Federation is configured but not active.",
-        why: "The cluster has not reached the feature level that federation needs.",
-        meaning: "Local chat works. No cluster is dialled or served, and users cannot join the network.",
-        remedy: "finish the upgrade of all nodes, and remove upgrade.hold_feature_level",
-        severity: Retried,
-    }
 
     CLUSTER_NOT_ADVERTISED = "TIM-N176" {
         name: "cluster_not_advertised",
@@ -717,7 +708,7 @@ causes! {
         name: "rebalance_waits",
         reason: "RebalanceWaits",
         what: "Session rebalancing waits for a node.",
-        why: "The node is not ready, unreachable, nearly full, refusing logins, or older than 0.5.0.",
+        why: "The node is not ready, unreachable, nearly full or refusing logins.",
         meaning: "No session is moved, because its client could be sent to that node.",
         remedy: "let the update or scaling finish, or fix that node's error or limit",
         severity: Retried,
@@ -738,7 +729,7 @@ causes! {
         reason: "NodeCutOff",
         what: "A node cannot use a database or service that another node reaches.",
         why: "A firewall rule, route, DNS record or credential is wrong for this node or its machine.",
-        meaning: "Other nodes take over its work once all run 0.6.0 or later. Requests of its own clients may fail.",
+        meaning: "Other nodes take over its work. Requests of its own clients may fail.",
         remedy: "check the network and the credentials of this node, or move it to another machine",
         severity: Retried,
     }

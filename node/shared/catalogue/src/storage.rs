@@ -517,7 +517,7 @@ causes! {
         name: "protection_unrecorded",
         reason: "ProtectionUnrecorded",
         what: "A node cannot record the settings that protect the stored data.",
-        why: "For a minute, another node has been unreachable, run a version before 0.5.0, or lacked one of them.",
+        why: "For a minute, another node has been unreachable or has lacked one of them.",
         meaning: "The settings apply on this node. Until a key is recorded, a configuration that omits it is not refused.",
         remedy: "finish or revert the rollout, and start or remove the unreachable nodes",
         severity: Retried,
