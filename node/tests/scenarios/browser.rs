@@ -11,7 +11,6 @@ use crate::support::datacenters::{Deployment, EAST};
 use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::load::Pair;
 use crate::support::nginx::{Nginx, X_FORWARDED_FOR, http_proxy};
-use crate::support::older_node::OlderNode;
 use crate::support::{TestCluster, operator};
 use futures::{SinkExt as _, StreamExt as _};
 use serde::Deserialize;
@@ -61,7 +60,6 @@ enum Request {
     IsAccountId(String),
     KillPeer(usize),
     Stall(usize),
-    StartOlder(usize),
     Chat([usize; 2]),
     StopChat,
     NextPush,
@@ -112,13 +110,12 @@ async fn update_split(cluster: &TestCluster, settings: SplitSettings) {
     assert_eq!(reply.unwrap().into_inner().cause, None);
 }
 
-/// Waits until every node votes and the newest feature level is active.
+/// Waits until every node votes.
 async fn settle(cluster: &TestCluster) {
     let settled = |_, body: &str| {
         let status: Value = serde_json::from_str(body).unwrap_or_default();
         let voters = status["control"]["voters"].as_array();
-        let level = &status["featureLevel"];
-        voters.map(Vec::len) == Some(cluster.nodes.len()) && level["active"] == level["supported"]
+        voters.map(Vec::len) == Some(cluster.nodes.len())
     };
     cluster.until(0, "/status", "settled", settled).await;
 }
@@ -127,7 +124,6 @@ async fn settle(cluster: &TestCluster) {
 #[derive(Default)]
 struct Background {
     pair: Option<Pair>,
-    _older: Option<OlderNode>,
     push: Option<PushReceiver>,
 }
 
@@ -150,7 +146,6 @@ async fn respond(cluster: &mut TestCluster, background: &mut Background, request
             cluster.see_each_other(cluster.nodes.len() - 1).await;
         }
         Request::Stall(node) => cluster.pause(node),
-        Request::StartOlder(node) => background._older = Some(OlderNode::join(cluster, node).await),
         Request::Chat(nodes) => {
             let pair = Pair::bound(cluster, nodes, 0, Duration::from_millis(20)).await;
             pair.more(200).await;

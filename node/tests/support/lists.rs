@@ -9,12 +9,7 @@ pub const TENANTS: &str = "[tenants]\nenabled = true\n[accounts.deletion]\nsettl
 impl Administered {
     /// Starts a cluster with [`TENANTS`].
     pub async fn with_lists(cluster: TestCluster, more: &str) -> Self {
-        let it = Box::pin(Self::start_on(cluster, &format!("{TENANTS}{more}"))).await;
-        eventually("the feature level allows lists", async || {
-            it.get(0, "/bots").await.0 == 200
-        })
-        .await;
-        it
+        Box::pin(Self::start_on(cluster, &format!("{TENANTS}{more}"))).await
     }
 
     /// Makes a call that must succeed.

@@ -386,17 +386,13 @@ async fn binding_holds_in_every_data_center() {
     }
 }
 
-/// Returns two data centres at the newest feature level, whose link is cut.
+/// Returns two data centres whose link is cut.
 async fn separated_sites(jwt_keys: &str) -> Deployment {
     let mut sites = Deployment::prepare(&[1, 1]);
     for site in [EAST, WEST] {
         sites[site].extra = format!("{MANY_SESSIONS}{}{jwt_keys}", issuer(&sites[site]));
     }
     sites.run_all().await;
-    let active = format!("\"active\":{}", tim_core::feature::FeatureLevel::SUPPORTED.0);
-    sites[WEST]
-        .until(0, "/status", "the newest level", |_, body| body.contains(&active))
-        .await;
     sites.cut(EAST, WEST);
     sites.until_peer(WEST, EAST, "Unreachable").await;
     sites
@@ -493,10 +489,7 @@ async fn bulk_import_adds_no_usable_password_to_an_issuers_account() {
     let hash = bcrypt::hash("secret", 4).unwrap();
     for (name, opens) in [("kim", false), ("new", true)] {
         let record = json!({"type": "account", "account": name, "passwordHash": hash});
-        crate::support::eventually("the feature level allows an import", async || {
-            it.api("POST", "/import", record.clone()).await.0 == 200
-        })
-        .await;
+        assert_eq!(it.api("POST", "/import", record).await.0, 200);
         assert_eq!(
             log_in(&it.cluster, &password(name, "secret")).await.is_ok(),
             opens

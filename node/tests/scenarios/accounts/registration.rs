@@ -161,14 +161,6 @@ async fn tenant_code_admits_only_to_its_tenant_until_that_is_erased() {
 }
 
 #[tim_macros::scenario]
-async fn only_a_tenant_code_needs_feature_level_4() {
-    let it = Administered::start(1, "[upgrade]\nhold_feature_level = 3\n").await;
-    create(&it, json!({})).await;
-    let (_, problem) = it.api("POST", CODES, json!({"domain": "shop"})).await;
-    assert!(problem.to_string().contains("level 4"), "{problem}");
-}
-
-#[tim_macros::scenario]
 async fn closed_registration_admits_only_the_backends_accounts() {
     let it = Administered::start(1, "[accounts]\nregistration = \"closed\"\n").await;
     let port = it.cluster.port(0);

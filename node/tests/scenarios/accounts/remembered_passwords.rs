@@ -4,7 +4,6 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
-use crate::support::older_node::OlderNode;
 use crate::support::raw::{self, Raw, auth};
 use crate::support::{TestCluster, eventually};
 use serde_json::json;
@@ -20,9 +19,6 @@ const ACCOUNTS: usize = 24;
 /// How long a login waits for the account's owners. On a busy machine a response can come later, which costs
 /// a hash. A faster login had all responses.
 const ASK_LIMIT: Duration = Duration::from_millis(150);
-/// The calls that an older node does not implement.
-const IS_REMEMBERED: &str = "/tim.peer.v1.Passwords/IsRemembered";
-const REMEMBER: &str = "/tim.peer.v1.Passwords/Remember";
 
 /// Returns a node's password metric for one value of the label `tim_password_source`.
 async fn metric(cluster: &TestCluster, node: usize, name: &str, source: &str) -> u64 {
@@ -257,45 +253,4 @@ async fn rate_limited_address_causes_no_query_to_owners() {
     };
     let in_time = tokio::time::timeout(Duration::from_secs(20), refused).await;
     assert!(in_time.is_ok(), "guessing is not limited");
-}
-
-#[tim_macros::scenario]
-async fn an_older_node_costs_a_hash_and_nothing_else() {
-    let mut cluster = TestCluster::prepare(2, &["d0"]);
-    cluster.run(0).await;
-    let mut accounts = Vec::new();
-    for name in names() {
-        let account = cluster.register(0, &name).await;
-        // Sessions register with the account's primary, which the older node does not implement either.
-        if owners(&account, 2)[0] == 0 {
-            accounts.push(name);
-        }
-    }
-    // The restart empties the node's own cache.
-    cluster.terminate(0).await;
-    cluster.spawn(0);
-    let older = OlderNode::join(&cluster, 1).await;
-    cluster.see_each_other_at(0, 2).await;
-    // The first password may be hashed before the peer link is up. The link is up once the node has sent the
-    // tag to the owners.
-    let (known, _) = known_by_owners(&cluster, 0, &accounts[0]).await;
-    assert!(!known);
-    older.until_heard(REMEMBER, 1).await;
-    let asked = older.heard(IS_REMEMBERED);
-    for (number, name) in accounts.iter().enumerate().skip(1) {
-        let (known, _) = known_by_owners(&cluster, 0, name).await;
-        assert!(!known);
-        older.until_heard(IS_REMEMBERED, asked + number).await;
-        older.until_heard(REMEMBER, number + 1).await;
-    }
-    for name in &accounts {
-        cluster.login(0, name).await;
-    }
-    assert_eq!(checked(&cluster, 0, "node").await, accounts.len() as u64);
-    let asked = asked + accounts.len() - 1;
-    assert_eq!(
-        older.heard(IS_REMEMBERED),
-        asked,
-        "cached passwords cause no query"
-    );
 }

@@ -316,23 +316,10 @@ fn assert_signed(endpoint: &Receiver, bot: &Bot) {
 
 #[tim_macros::scenario]
 async fn each_webhook_gets_only_its_bots_events_despite_a_failing_one() {
-    Box::pin(webhooks_get_their_events(CONSENT)).await;
-}
-
-#[tim_macros::scenario]
-#[ignore = "slow"]
-async fn webhooks_poll_below_feature_level_4() {
-    Box::pin(webhooks_get_their_events(&format!(
-        "{CONSENT}\n[upgrade]\nhold_feature_level = 3"
-    )))
-    .await;
-}
-
-async fn webhooks_get_their_events(config: &str) {
     let working = Receiver::start().await;
     let failing = Receiver::start().await;
     failing.answers(503);
-    let it = Administered::start(2, config).await;
+    let it = Administered::start(2, CONSENT).await;
     let bot = Bot::create(&it, "helper", Some(&working)).await;
     let other = Bot::create(&it, "other", Some(&failing)).await;
     let alice = it.register("alice").await;

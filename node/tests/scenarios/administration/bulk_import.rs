@@ -12,7 +12,7 @@ use crate::support::person::{DIRECT_HISTORY, Person, ROOM_HISTORY, history};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
 use crate::support::repartition::{self, await_control_group, split_request, until_phase};
-use crate::support::{TestCluster, eventually, http, operator};
+use crate::support::{TestCluster, http, operator};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
@@ -102,17 +102,6 @@ impl Source {
     }
 }
 
-async fn start(cluster: TestCluster, more: &str) -> Administered {
-    let it = Administered::start_on(cluster, more).await;
-    for node in 0..it.cluster.nodes.len() {
-        eventually("the feature level allows an import", async || {
-            it.call(node, &it.admin, ("POST", "/import"), Value::Null).await.0 == 200
-        })
-        .await;
-    }
-    it
-}
-
 async fn send(it: &Administered, node: usize, path: &str, body: &str) -> Value {
     let (status, result) = it
         .cluster
@@ -187,7 +176,7 @@ async fn import_catches_up_silently_beside_live_clients() {
     std::fs::write(&secret, "only the two of us know\n").unwrap();
     let port = receiver.port;
     let more = format!("[webhooks]\nurl = \"http://127.0.0.1:{port}/hook\"\nsecret_file = {secret:?}");
-    let it = start(cluster, &more).await;
+    let it = Administered::start_on(cluster, &more).await;
     let mut source = Source {
         random: StdRng::seed_from_u64(54),
         password_hash: bcrypt::hash("secret", 4).unwrap(),
@@ -296,7 +285,7 @@ async fn import_catches_up_silently_beside_live_clients() {
 #[tim_macros::scenario]
 async fn files_are_imported_and_tenants_and_deletions_are_respected() {
     let cluster = TestCluster::prepare(1, &["d0"]).steady().with_attachments("");
-    let it = start(cluster, "[tenants]\nenabled = true").await;
+    let it = Administered::start_on(cluster, "[tenants]\nenabled = true").await;
     let alice = id("alice");
     let bob = id("bob");
     let foreign = json!({"name": "eve", "domain": "bank"});
@@ -348,7 +337,7 @@ async fn files_are_imported_and_tenants_and_deletions_are_respected() {
 #[tim_macros::scenario]
 async fn import_during_a_split_loses_and_repeats_nothing() {
     let layout = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
-    let it = start(TestCluster::prepare(1, &["d0", "d1"]), layout).await;
+    let it = Administered::start_on(TestCluster::prepare(1, &["d0", "d1"]), layout).await;
     let mut source = Source {
         random: StdRng::seed_from_u64(9),
         password_hash: bcrypt::hash("secret", 4).unwrap(),

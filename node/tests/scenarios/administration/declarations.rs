@@ -485,17 +485,6 @@ async fn room_declared_in_two_separated_data_centres_is_one_room() {
 }
 
 #[tim_macros::scenario]
-async fn room_is_not_declared_while_an_older_node_could_misread_it() {
-    let it = backend::start(1, "[upgrade]\nhold_feature_level = 6\n").await;
-    api(&it, "PUT", "/accounts/name:alice", json!({}), 201).await;
-    let refused = api(&it, "PUT", "/rooms/name:order", json!({}), 409).await;
-    assert!(
-        refused["detail"].as_str().unwrap().contains("level 7"),
-        "{refused}"
-    );
-}
-
-#[tim_macros::scenario]
 async fn webhooks_and_the_send_hook_carry_the_names() {
     let receiver = Receiver::start().await;
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);

@@ -134,14 +134,6 @@ async fn pages_have_each_report_once_oldest_first(it: &Administered, accused: &s
     assert_eq!(next, None);
 }
 
-#[tim_macros::scenario]
-async fn report_needs_feature_level_4() {
-    let cluster = TestCluster::start_with(1, &["d0"], "[upgrade]\nhold_feature_level = 3\n").await;
-    let mut alice = cluster.person(0, "alice").await;
-    let bob = cluster.register(0, "bob").await;
-    assert_refused(&mut alice, report(&bob, None, "spam"), "level 4").await;
-}
-
 /// Starts a node with attachments, and the friends Alice and Bob.
 async fn start(attachments: &str, more: &str) -> (Administered, Person, Person) {
     let cluster = TestCluster::prepare(1, &["d0", "d1"]).with_attachments(attachments);

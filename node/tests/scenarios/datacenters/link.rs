@@ -184,11 +184,6 @@ async fn replication_begins_only_when_every_node_is_configured() {
     sites.add(1);
     sites[EAST].register(0, "alice").await;
     sites.spawn(WEST);
-    let active = format!("\"active\":{}", tim_core::feature::FeatureLevel::SUPPORTED.0);
-    let has_level = |_, body: &str| body.contains(&active);
-    sites[EAST]
-        .until(0, "/status", "the newest feature level", has_level)
-        .await;
 
     sites[EAST].terminate(0).await;
     sites.run(EAST).await;

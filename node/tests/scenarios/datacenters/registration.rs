@@ -8,7 +8,6 @@ use crate::support::person::code;
 use crate::support::rewind::{Snapshot, await_scanned};
 use crate::support::{eventually, raw, sqlite};
 use std::time::Duration;
-use tim_core::feature::FeatureLevel;
 use tim_wire::{Command, Encoding};
 
 /// Returns the error code.
@@ -115,9 +114,6 @@ async fn full_registration_continues_while_a_lost_data_center_is_replaced() {
 /// Returns three data centres. Only east and north have Alice's account, and west is cut off.
 async fn alice_unknown_in_west() -> Deployment {
     let sites = Deployment::start(&[1, 1, 1]).await;
-    sites[WEST]
-        .until_text(0, "/status", &format!("\"active\":{}", FeatureLevel::SUPPORTED.0))
-        .await;
     sites.isolate(WEST);
     assert_eq!(register(&sites, NORTH, "alice", "first").await, None);
     sites

@@ -96,30 +96,62 @@ pub(super) fn rows(net: &Federation, site: usize, table: &str) -> usize {
 }
 
 /// Asks `callee` to be an address's standby, with the key of the cluster `caller`.
+async fn send_standby_request(
+    net: &Federation,
+    caller: usize,
+    callee: usize,
+    master: Master,
+    standby: StandbyRequest,
+) -> Result<SyncAccountResponse, tonic::Status> {
+    let account = AccountRecord::new(master.address().account(), 0, String::new(), Vec::new());
+    let request = SyncAccountRequest {
+        record: master.record(1, &[net.id(caller), net.id(callee)]),
+        account: account.encode().into(),
+        standby: Some(standby),
+        is_guest: true,
+        ..SyncAccountRequest::default()
+    };
+    let channel = net.dial(net.seed(caller), callee).await.unwrap();
+    Ok(HostingClient::new(channel)
+        .sync_account(request)
+        .await?
+        .into_inner())
+}
+
 async fn request_standby(
     net: &Federation,
     (caller, callee): (usize, usize),
     master: Master,
     is_deleted: bool,
 ) -> SyncAccountResponse {
-    let account = AccountRecord::new(master.address().account(), 0, String::new(), Vec::new());
-    let request = SyncAccountRequest {
-        record: master.record(1, &[net.id(caller), net.id(callee)]),
-        account: account.encode().into(),
-        standby: Some(StandbyRequest {
-            credential_key: vec![7; 32].into(),
-            is_deleted,
-            ..StandbyRequest::default()
-        }),
-        is_guest: true,
-        ..SyncAccountRequest::default()
+    let standby = StandbyRequest {
+        credential_key: vec![7; 32].into(),
+        key_version: 1,
+        is_deleted,
+        ..StandbyRequest::default()
     };
-    let channel = net.dial(net.seed(caller), callee).await.unwrap();
-    HostingClient::new(channel)
-        .sync_account(request)
+    send_standby_request(net, caller, callee, master, standby)
         .await
         .unwrap()
-        .into_inner()
+}
+
+#[tim_macros::scenario]
+async fn standby_refuses_a_credential_key_without_a_version() {
+    let mut net = Federation::prepare(&[1, 1]);
+    net.pair(ALPHA, BETA);
+    net.run_all().await;
+    let standby = StandbyRequest {
+        credential_key: vec![7; 32].into(),
+        ..StandbyRequest::default()
+    };
+    let refusal = send_standby_request(&net, ALPHA, BETA, ALICE, standby)
+        .await
+        .unwrap_err();
+    assert_eq!(refusal.code(), tonic::Code::FailedPrecondition, "{refusal}");
+    assert!(
+        refusal.message().contains("upgrade the calling cluster"),
+        "{refusal}"
+    );
 }
 
 #[tim_macros::scenario]

@@ -164,38 +164,6 @@ async fn friend_cannot_pass_for_a_hosted_user() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn upgraded_standby_counts_the_older_events_of_a_friend() {
-    let (mut net, token) = with_quota(&[1, 1]);
-    let unheld = net[ALPHA].extra.clone();
-    net[ALPHA].extra += "[upgrade]\nhold_feature_level = 2\n";
-    net[ALPHA].write_configs();
-    net.run_all().await;
-    let (_, mut alice) = join(&net, BETA, "alice", ALICE).await;
-    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
-    befriend(&mut alice, &mut bob).await;
-    let mut standby = add_standby(&net, (BETA, ALPHA), "standby", ALICE)
-        .await
-        .open("laptop")
-        .await;
-    deliver(&mut alice, &mut standby, &bob.id, &"1".repeat(50_000)).await;
-    deliver(&mut bob, &mut standby, &alice.id, &"2".repeat(50_000)).await;
-    assert_eq!(usage(&net, &token).await["enforced"], false);
-
-    net[ALPHA].extra = unheld;
-    net[ALPHA].write_configs();
-    net.restart(ALPHA).await;
-    net[ALPHA].advance(Duration::from_secs(30)).await;
-    let total = async || usage(&net, &token).await["bytes"].as_u64().unwrap();
-    eventually("counted", async || total().await > 100_000).await;
-    let measured = usage(&net, &token).await;
-    assert!(
-        measured["accounts"][0]["account"] == bob.id && total().await < 150_000,
-        "{measured}"
-    );
-}
-
-#[tim_macros::scenario]
-#[ignore = "slow"]
 async fn retention_waits_only_for_hosted_participants_and_for_shipping() {
     let mut net = Federation::prepare(&[1, 1]);
     net[ALPHA].extra =

@@ -8,7 +8,6 @@ use crate::support::messenger::with_peer;
 use crate::support::people::OPEN;
 use crate::support::person::{Person, direct};
 use std::time::Duration;
-use tim_core::feature::FeatureLevel;
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::business::{BLOCK_ROSTER, BLOCK_ROSTER_LIST, LEAVE_ROOM};
 use tim_wire::structs::operation::NORMAL;
@@ -67,15 +66,6 @@ async fn senders_pay_for_what_is_stored_and_files_stop_at_the_ceiling() {
     let it = Administered::start_on(cluster, &limits).await;
     let cluster = &it.cluster;
     cluster.see_each_other(2).await;
-    for node in 0..2 {
-        cluster
-            .until_text(
-                node,
-                "/status",
-                &format!("\"active\":{}", FeatureLevel::SUPPORTED),
-            )
-            .await;
-    }
     let mut alice = cluster.person(0, "alice").await;
     let mut bob = cluster.person(1, "bob").await;
     let alice_id = alice.id.clone();

@@ -5,18 +5,16 @@
 use crate::support::administered::Administered;
 use crate::support::caches::{JOURNALS_READ_WITHIN, SCOPES, SyncedList, counted, sync_counts};
 use crate::support::database::{Kind, Server};
-use crate::support::databases::Databases;
-use crate::support::messenger::{in_room, request, with_peer};
+use crate::support::messenger::{in_room, request};
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
 use crate::support::repartition::{self, await_control_group, split_request, until_phase};
 use crate::support::{TestCluster, eventually, operator, replace_file};
 use serde_json::Value;
 use std::time::Duration;
-use tim_core::id::{AccountId, RoomId};
+use tim_core::id::RoomId;
 use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
-use tim_store::erase;
 use tim_test_support::Proxy;
 use tim_wire::Encoding;
 use tim_wire::extension::{TimConversation, TimRequest, op};
@@ -387,29 +385,4 @@ async fn partial_list_skips_a_failed_database_until_it_is_back() {
         .await;
         assert!(shows(&alice.list, &rooms[failed], skipped));
     }
-}
-
-#[tim_macros::scenario]
-async fn caches_are_bypassed_below_feature_level_4() {
-    let cluster = TestCluster::start_with(1, &["d0"], "[upgrade]\nhold_feature_level = 3\n").await;
-    let (alice_id, bob_id) = cluster.friends("alice", "bob").await;
-    let mut alice = Device::log_in(&cluster, 0, "alice").await;
-    assert_eq!(alice.typing_error(with_peer(op::TYPING, &bob_id)).await, None);
-    for _ in 0..2 {
-        assert_eq!(alice.sync().await, "all");
-    }
-    assert!(alice.direct().is_some());
-
-    let [one, other] = [&alice_id, &bob_id].map(|id| AccountId::new(id).unwrap());
-    let conversation = placement::direct_conversation(&one, &other);
-    let (database, epoch) = Databases::of(&cluster).await.at(&conversation.0);
-    erase::detach_from_chat(&database, epoch, &conversation)
-        .await
-        .unwrap();
-    alice.sync().await;
-    assert_eq!(alice.direct(), None);
-    let error = alice.typing_error(with_peer(op::TYPING, &bob_id)).await;
-    assert_eq!(error, Some(PERMISSION_DENIED));
-    assert_eq!(counted(alice.admin_port, &["tim_journal_reads"]).await, 0);
-    assert!(counted(alice.admin_port, &["tim_journal_lag_seconds"]).await > 1);
 }

@@ -155,7 +155,7 @@ async fn only_the_store_is_affected(
     })
     .await;
 
-    // An older node issues the same token, and no markers either.
+    // A list that was saved without markers has the same token.
     phone.list = SyncedList::load(laptop).await;
     assert_eq!(of_room(&phone.list).revision, Revision::Unknown);
     phone.assert_kept("a token without markers").await;

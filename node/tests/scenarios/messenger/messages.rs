@@ -367,24 +367,17 @@ async fn closing_and_deleting_the_room(scene: &mut Scene) {
 
 #[tim_macros::scenario]
 async fn refused_requests_get_a_response() {
-    for (config, code, cause) in [
-        ("[sessions]\ncommands_off = [98]\n", 4107, "sessions.commands_off"),
-        ("[upgrade]\nhold_feature_level = 1\n", 4104, "feature level 2"),
-    ] {
-        let mut cluster = TestCluster::prepare(1, &["d0"]);
-        config.clone_into(&mut cluster.extra);
-        cluster.run_all().await;
-        cluster.register(0, "alice").await;
-        let mut client = cluster.login(0, "alice").await;
-        let error = client.try_call(request(op::INFO)).await.error.unwrap();
-        assert_eq!(error.code, Some(code));
-        assert!(error.info.unwrap().contains(cause));
+    let cluster = TestCluster::start_with(1, &["d0"], "[sessions]\ncommands_off = [98]\n").await;
+    cluster.register(0, "alice").await;
+    let mut client = cluster.login(0, "alice").await;
+    let error = client.try_call(request(op::INFO)).await.error.unwrap();
+    assert_eq!(error.code, Some(4107));
+    assert!(error.info.unwrap().contains("sessions.commands_off"));
 
-        client.send(Bytes::from_static(&[extension::COMMAND, 0xff])).await;
-        let frame = client
-            .frame_where(|frame| frame.number == extension::COMMAND)
-            .await;
-        let response = TimResponse::decode_payload(&frame.payload, client.encoding).unwrap();
-        assert_eq!((response.id, response.error.unwrap().code), (None, Some(code)));
-    }
+    client.send(Bytes::from_static(&[extension::COMMAND, 0xff])).await;
+    let frame = client
+        .frame_where(|frame| frame.number == extension::COMMAND)
+        .await;
+    let response = TimResponse::decode_payload(&frame.payload, client.encoding).unwrap();
+    assert_eq!((response.id, response.error.unwrap().code), (None, Some(4107)));
 }

@@ -334,18 +334,3 @@ async fn client_shrinks_its_requests_to_the_body_limit_of_nginx() {
         "{failed:?}"
     );
 }
-
-#[tim_macros::scenario]
-async fn client_uses_put_below_the_feature_level() {
-    let mut cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
-    cluster.extra = "[upgrade]\nhold_feature_level = 2\n".to_owned();
-    cluster.run_all().await;
-    cluster.register(0, "alice").await;
-    let port = cluster.port(0);
-    let (client, _events, chat) = connect(&[port]).await;
-    let upload = upload_and_read_back(&client, &chat, b"content").await;
-    assert_eq!(
-        (upload.resumable, offset(port, &upload.path).await),
-        (None, Err(403))
-    );
-}

@@ -218,44 +218,6 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
 }
 
 #[tim_macros::scenario]
-async fn held_feature_level_allows_only_a_plain_split() {
-    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
-    cluster.extra = "[upgrade]\nhold_feature_level = 1\n".to_owned();
-    let cluster = run(cluster).await;
-    let mut control = operator::connect(&cluster, 0).await;
-    let plain = split_request("split", 1, 0);
-    for request in [
-        StartRepartitionRequest {
-            operation: RepartitionOperation::Move.into(),
-            at: 0,
-            ..plain.clone()
-        },
-        StartRepartitionRequest {
-            rows_per_second: 100,
-            ..plain.clone()
-        },
-        StartRepartitionRequest {
-            manual_cutover: true,
-            ..plain.clone()
-        },
-        StartRepartitionRequest {
-            rollback_window_seconds: 60,
-            ..plain.clone()
-        },
-    ] {
-        assert_eq!(start(&mut control, request).await.as_deref(), Some("TIM-R115"));
-    }
-    assert_eq!(start(&mut control, plain).await, None);
-    let pause = UpdateRepartitionRequest {
-        paused: true,
-        ..settings("split")
-    };
-    assert_eq!(update(&mut control, pause).await.as_deref(), Some("TIM-R115"));
-    assert_eq!(update(&mut control, settings("split")).await, None);
-    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
-}
-
-#[tim_macros::scenario]
 async fn interval_moves_alone_under_chat_and_its_hold_keeps_the_backlog_small() {
     let cluster = cluster(2).await;
     let pairs = (0..3).map(|number| Pair::begin(&cluster, number, Duration::from_millis(100)));
@@ -342,16 +304,6 @@ async fn timed_hold_begins_without_a_request_and_outlasts_a_restart() {
         assert_eq!(update(&mut control, settings("split")).await, None);
         until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
     }
-}
-
-#[tim_macros::scenario]
-async fn timed_hold_needs_feature_level_7() {
-    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
-    cluster.extra = "[upgrade]\nhold_feature_level = 6\n".to_owned();
-    let cluster = run(cluster).await;
-    let mut control = operator::connect(&cluster, 0).await;
-    let refusal = start(&mut control, split_with_window(RepartitionHold::Cutover)).await;
-    assert_eq!(refusal.as_deref(), Some("TIM-R115"));
 }
 
 #[tim_macros::scenario]

@@ -14,7 +14,6 @@ use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use bytes::Bytes;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tim_core::feature::FeatureLevel;
 use tim_wire::extension::mailbox::{
     ENTRY_BYTES_MAX, TimMailbox, TimMailboxInfo, TimMailboxRequest, proof_message,
 };
@@ -65,17 +64,6 @@ pub(crate) async fn token(account: &mut Raw, mailbox: u8) -> Result<TimMailboxRe
 }
 
 async fn account(cluster: &TestCluster) -> Raw {
-    account_at_level(cluster, FeatureLevel::SUPPORTED.into()).await
-}
-
-async fn account_at_level(cluster: &TestCluster, level: u32) -> Raw {
-    let active = format!("\"active\":{level}");
-    let has_level = |_, body: &str| body.contains(&active);
-    for node in 0..cluster.nodes.len() {
-        cluster
-            .until(node, "/status", "the feature level", has_level)
-            .await;
-    }
     cluster.register(0, "alice").await;
     Raw::messenger(cluster.port(0), "alice", None, Encoding::Json).await
 }
@@ -334,25 +322,19 @@ async fn connections_are_limited_apart_from_logins_and_mailboxes_expire() {
 
 #[tim_macros::scenario]
 async fn disabled_mailboxes_refuse_connections_and_tokens_with_the_cause() {
-    for (config, level, cause) in [
-        (
-            "[mailboxes]\nenabled = false\n",
-            FeatureLevel::SUPPORTED.into(),
-            "mailboxes.enabled",
-        ),
-        ("[upgrade]\nhold_feature_level = 2\n", 2, "feature level 3"),
-    ] {
-        let cluster = TestCluster::start_with(1, &["d0"], config).await;
-        let mut alice = account_at_level(&cluster, level).await;
-        let mut raw = Raw::connect(cluster.port(0)).await;
-        for (client, op) in [(&mut alice, op::MAILBOX_TOKENS), (&mut raw, op::MAILBOX_INFO)] {
-            let error = client.try_call(request(op)).await.error.unwrap();
-            let info = error.info.unwrap();
-            assert_eq!(error.code, Some(4107), "{info}");
-            assert!(info.starts_with("TIM-P133") && info.contains(cause), "{info}");
-        }
-        assert_eq!(raw.closed().await, Some(1008));
+    let cluster = TestCluster::start_with(1, &["d0"], "[mailboxes]\nenabled = false\n").await;
+    let mut alice = account(&cluster).await;
+    let mut raw = Raw::connect(cluster.port(0)).await;
+    for (client, op) in [(&mut alice, op::MAILBOX_TOKENS), (&mut raw, op::MAILBOX_INFO)] {
+        let error = client.try_call(request(op)).await.error.unwrap();
+        let info = error.info.unwrap();
+        assert_eq!(error.code, Some(4107), "{info}");
+        assert!(
+            info.starts_with("TIM-P133") && info.contains("mailboxes.enabled"),
+            "{info}"
+        );
     }
+    assert_eq!(raw.closed().await, Some(1008));
 }
 
 #[tim_macros::scenario]

@@ -1,8 +1,7 @@
 //! Edits, reactions, history and moderation.
 
-use super::{create_room, membership, roster, send, start, start_with, user};
+use super::{create_room, membership, roster, send, start, user};
 use tim_core::conversation::{Operation, Refusal, RoomConfiguration, RoomOperation};
-use tim_core::feature::Feature;
 use tim_core::id::Mid;
 use tim_node_service::history::{HistoryScope, PageRange};
 use tim_node_service::messenger::{Chat, policy};
@@ -77,42 +76,6 @@ async fn pages(
             return pages;
         }
     }
-}
-
-#[tim_macros::scenario]
-async fn everything_new_needs_the_feature_level() {
-    let (service, _node) = start_with(|config| config.upgrade.hold_feature_level = 1).await;
-    let alice = user(&service, "alice").await;
-    let bob = user(&service, "bob").await;
-    let room = create_room(&service, &alice).await;
-    let in_room = Chat::Room(room.clone());
-    let [own, peer] = [&alice, &bob].map(|to| Chat::Peer(to.account.clone()));
-    let mid = post(&service, (&alice, &in_room), (NORMAL, None), "")
-        .await
-        .unwrap();
-    let too_low = Some(Error::FeatureLevelTooLow(Feature::Messenger.level()));
-    for (chat, od_type) in [
-        (&own, NORMAL),
-        (&peer, EDIT),
-        (&peer, REACTION),
-        (&in_room, EDIT),
-        (&in_room, REACTION),
-        (&in_room, 31),
-    ] {
-        let result = post(&service, (&alice, chat), (od_type, Some(mid)), "").await;
-        assert_eq!(result.err(), too_low, "{od_type}");
-    }
-    let request = service.extension(&alice, TimRequest::default(), usize::MAX);
-    assert_eq!(request.await.err(), too_low);
-    assert_eq!(
-        service.mute_member(&alice, &room, &bob.account, 1).await.err(),
-        too_low
-    );
-    assert_eq!(
-        service.delete_message(&alice.account, &in_room, mid).await.err(),
-        too_low
-    );
-    assert_eq!(service.delete_room(&room).await.err(), too_low);
 }
 
 #[tim_macros::scenario]

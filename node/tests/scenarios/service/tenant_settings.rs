@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tim_core::feature::FeatureLevel;
 use tim_test_support::push::PushReceiver;
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::frame::client_frame;
@@ -174,9 +173,6 @@ async fn start_with_endpoints(
         endpoint(hook),
     );
     cluster.run_all().await;
-    cluster
-        .until_text(0, "/status", &format!("\"active\":{}", FeatureLevel::SUPPORTED))
-        .await;
     cluster
 }
 

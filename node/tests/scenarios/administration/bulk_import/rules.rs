@@ -1,6 +1,7 @@
 //! The import beside retention, hidden history, edits, deletions, tenants and bots.
 
-use super::{START_MS, id, import, room, send, start};
+use super::{START_MS, id, import, room, send};
+use crate::support::administered::Administered;
 use crate::support::administered::Administered;
 use crate::support::person::{DIRECT_HISTORY, history};
 use crate::support::raw::DOMAIN;
@@ -9,7 +10,7 @@ use crate::support::{TestCluster, eventually};
 use serde_json::{Value, json};
 
 pub(super) async fn with_accounts(more: &str) -> Administered {
-    let it = start(TestCluster::prepare(1, &["d0"]).steady(), more).await;
+    let it = Administered::start_on(TestCluster::prepare(1, &["d0"]).steady(), more).await;
     let hash = bcrypt::hash("secret", 4).unwrap();
     let account =
         |name| json!({"type": "account", "account": {"name": name, "domain": DOMAIN}, "passwordHash": hash});
@@ -177,7 +178,7 @@ async fn accounts_that_would_not_work_are_reported() {
 
 #[tim_macros::scenario]
 async fn file_is_not_replaced_while_a_rewind_is_unconfirmed() {
-    let it = start(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""), "").await;
+    let it = Administered::start_on(TestCluster::prepare(1, &["d0"]).steady().with_attachments(""), "").await;
     import(&it, "apply", &[json!({"type": "account", "account": id("b")})]).await;
     let mut record = message(1, "b", false);
     record["file"] = json!({"path": "a.txt"});

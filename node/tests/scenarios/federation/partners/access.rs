@@ -14,7 +14,6 @@ use crate::support::raw::Raw;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tim_catalogue::node::PARTNER_NOT_READY;
 use tim_catalogue::protocol::GUEST_UNCONFIRMED;
 use tim_wire::extension::{op, standby};
 use tim_wire::structs::operation::BURN;
@@ -158,21 +157,6 @@ async fn standby_serves_a_guest_for_as_long_as_its_home_allows() {
     eventually("the credential works again", async || {
         pass.log_in(&net, BETA).await.is_some()
     })
-    .await;
-}
-
-#[tim_macros::scenario]
-async fn status_names_a_partner_that_would_ignore_the_limit() {
-    let mut net = Federation::prepare(&[1, 1]);
-    net[BETA].extra = "[upgrade]\nhold_feature_level = 6\n".to_owned();
-    net.configure(ALPHA, |site| site.standby_outage_seconds = OUTAGE_SECONDS);
-    net.pair(ALPHA, BETA);
-    net.run_all().await;
-    net.until_cause(
-        ALPHA,
-        PARTNER_NOT_READY.code,
-        "ignores federation.standby_outage_seconds",
-    )
     .await;
 }
 

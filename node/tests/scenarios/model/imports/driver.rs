@@ -10,7 +10,7 @@ use crate::support::person::{business_request, direct};
 use crate::support::raw::{self, DOMAIN, Raw};
 use crate::support::receiver::Receiver;
 use crate::support::rewind::{Snapshot, await_repaired};
-use crate::support::{TestCluster, eventually, http, sqlite};
+use crate::support::{TestCluster, http, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::extension::TimRequest;
@@ -82,16 +82,8 @@ impl Driver {
             start_ms: tim_environment::clock::unix_time().as_millis() as i64,
             bot_token: String::new(),
         };
-        driver.await_level().await;
         Box::pin(driver.populate()).await;
         driver
-    }
-
-    async fn await_level(&self) {
-        eventually("the feature level allows an import", async || {
-            self.it.api("POST", "/import", Value::Null).await.0 == 200
-        })
-        .await;
     }
 
     /// The relations are imported, so that the conversations start empty.
@@ -243,7 +235,6 @@ impl Driver {
         let has_crossed = is_ready && setting == Setting::Tenants && Box::pin(self.outsider_joins()).await;
         (self.it.cluster.extra, self.it.cluster.databases) = right;
         Box::pin(self.it.cluster.restart(0)).await;
-        self.await_level().await;
         has_crossed
     }
 
@@ -273,7 +264,6 @@ impl Driver {
             cluster.advance(START).await;
             Box::pin(await_repaired(cluster, 0)).await;
         }
-        self.await_level().await;
         wrong == Wrong::Empty
             && file.exists()
             && !sqlite::query(&file, "SELECT 1 FROM sqlite_master").is_empty()

@@ -145,14 +145,6 @@ impl Subject {
         let node = self.node(site);
         cluster.ready(node).await;
         cluster.see_each_other(cluster.nodes.len()).await;
-        cluster
-            .until(node, "/status", "the newest feature level", |_, body| {
-                body.contains(&format!(
-                    "\"active\":{}",
-                    tim_core::feature::FeatureLevel::SUPPORTED
-                ))
-            })
-            .await;
     }
 
     pub(super) fn kill(&mut self, site: Site) {

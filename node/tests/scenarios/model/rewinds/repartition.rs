@@ -47,11 +47,6 @@ pub(super) struct Mover<'a> {
 impl<'a> Mover<'a> {
     pub(super) async fn connect(cluster: &'a TestCluster) -> Self {
         Box::pin(await_control_group(cluster)).await;
-        for node in 0..cluster.nodes.len() {
-            let is_active =
-                |status: &Value| status["featureLevel"]["active"] == status["featureLevel"]["supported"];
-            Box::pin(cluster.until_status(node, "the feature level", is_active)).await;
-        }
         Self {
             cluster,
             control: Box::pin(operator::connect(cluster, 0)).await,
