@@ -818,7 +818,7 @@ causes! {
         name: "partner_not_ready",
         reason: "PartnerNotReady",
         what: "A partner cannot be the standby host of this cluster's users.",
-        why: "It is unreachable, has another cluster ID or no client URL, does not list this cluster, its quota is full, or a failover would lose files or push notifications.",
+        why: "It is unreachable or too old, has another cluster ID or no client URL, does not list this cluster, its quota is full, or a failover would lose files or push notifications.",
         meaning: "Nothing is deleted. New addresses may have only one host, and failover may not work.",
         remedy: "compare federation.partners on both clusters, and follow the message",
         severity: Retried,
