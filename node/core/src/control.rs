@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::feature::Feature;
 use crate::id::{DatabaseName, Term};
 use crate::map::PartitionMap;
 use crate::repartition::{
@@ -76,8 +75,7 @@ impl Repartition {
     }
 }
 
-/// Parameters of a repartition that older nodes ignore. They are not part of the [`Plan`], which every node
-/// must store identically.
+/// Parameters of a repartition that are not part of its [`Plan`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct StartOptions {
@@ -93,7 +91,7 @@ pub struct StartOptions {
     pub others_max: u32,
 }
 
-/// The argument of [`Command::Start`]. Older nodes decode it as a [`Plan`].
+/// The argument of [`Command::Start`]. An old log holds only the [`Plan`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Start {
     #[serde(flatten)]
@@ -156,29 +154,6 @@ impl Command {
         match change {
             MapChange::Move => Self::Publish(operation),
             MapChange::MoveBack | MapChange::Join => Self::PublishChange { operation, change },
-        }
-    }
-
-    /// Returns the feature that must be enabled before an administrator's request is proposed. A
-    /// coordinator's commands need no check: they use new forms only for a repartition that has passed it.
-    #[must_use]
-    pub fn required_feature(&self) -> Option<Feature> {
-        match self {
-            Self::Start(Start { settings, .. }) | Self::Update { settings, .. }
-                if settings.timed_hold.is_some() =>
-            {
-                Some(Feature::TimedHolds)
-            }
-            Self::Start(start) if start.options.others_max > 0 => Some(Feature::ConcurrentRepartitions),
-            Self::Start(start) if start.plan.kind == Kind::Divide => Some(Feature::DividedRanges),
-            Self::Start(Start { settings, .. }) | Self::Update { settings, .. }
-                if settings.hold != Hold::None =>
-            {
-                Some(Feature::RepartitionHolds)
-            }
-            Self::Start(start) if start.plan.is_plain_split() && is_default(&start.settings) => None,
-            Self::Start(_) | Self::Update { .. } => Some(Feature::RepartitionControl),
-            _ => None,
         }
     }
 }

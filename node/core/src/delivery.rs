@@ -20,7 +20,6 @@ use imbl::OrdSet;
 
 use crate::conversation::{Entry, MemberCursor};
 use crate::cursor_sets::CursorSets;
-use crate::feature::FeatureLevel;
 use crate::id::{AccountId, ConversationId, NodeName, Seq, SessionId, ViewHash};
 use crate::mutation::Mutations;
 use crate::presence::Lookup;
@@ -103,8 +102,6 @@ pub enum Event {
     AskFailed { request: u64 },
     /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
-    /// The cluster's feature level has risen.
-    LevelChanged(FeatureLevel),
     /// A deadline was reached.
     Timer,
 }

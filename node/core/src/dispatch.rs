@@ -114,7 +114,6 @@ impl Dispatcher {
         let conversation = push.conversation;
         let cursor = push.cursor;
         let (Some(first), Some(last)) = (push.entries.first(), push.entries.last()) else {
-            // A heartbeat of an older node.
             return;
         };
         self.recent.arrived(self.ticks, conversation, first.seq, last.seq);

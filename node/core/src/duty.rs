@@ -29,8 +29,8 @@ pub enum Duty<'a> {
     CeilingSum(&'a str),
     /// Delivers one queue of a database's outbox, to an endpoint or to other queues.
     Outbox(&'a DatabaseName, Option<&'a Dependency>),
-    /// The webhook of one bot, or below feature level 4 of all bots.
-    BotWebhook(Option<&'a AccountId>),
+    /// The webhook of one bot.
+    BotWebhook(&'a AccountId),
     Push(&'a DatabaseName),
     BorderGateway(&'a DatabaseName, DataCenterNumber),
     BorderAccounts(&'a DatabaseName, DataCenterNumber),
@@ -92,8 +92,7 @@ impl Duty<'_> {
                 needs.essential.extend(endpoint.cloned());
                 (key, needs)
             }
-            Self::BotWebhook(Some(bot)) => per_account("bot", bot, &[Database, BotWebhook]),
-            Self::BotWebhook(None) => per_cluster("bot webhooks", &[Database, BotWebhook]),
+            Self::BotWebhook(bot) => per_account("bot", bot, &[Database, BotWebhook]),
             Self::Push(name) => per_database("webhook", name, &[Database, PushService]),
             Self::BorderGateway(name, peer) => per_link("border", name, peer),
             Self::BorderAccounts(name, peer) => per_link("border accounts", name, peer),

@@ -19,7 +19,6 @@ use std::sync::Arc;
 
 use crate::conversation::{BatchResult, ConversationBatch, Submission};
 use crate::delivery::{self, Committed, Push};
-use crate::feature::FeatureLevel;
 use crate::home::{self, Load, RequestId};
 use crate::id::{ConversationId, DatabaseName, Epoch, MessageKey, NodeName, SessionId};
 use crate::map::PartitionMap;
@@ -70,8 +69,6 @@ pub enum Input {
     View(Arc<View>),
     /// A newer partition map is known.
     Map(Arc<PartitionMap>),
-    /// The cluster's feature level has risen.
-    Level(FeatureLevel),
     /// This node stalled, was marked as failed or is draining: it gives up its homes and presence shards.
     GiveUp,
     /// A database has gone back in time, so a version may stand for another state: the homes reload their
@@ -94,7 +91,6 @@ impl Input {
             | Self::StreamBroken(_)
             | Self::View(_)
             | Self::Map(_)
-            | Self::Level(_)
             | Self::GiveUp
             | Self::Rewound
             | Self::Timer => return None,

@@ -7,12 +7,10 @@
 
 mod weights;
 
-use std::cmp::Reverse;
-
 use crate::duty::Needs;
 use crate::id::{ConversationId, DatabaseName, NodeName, Slot};
 use crate::map::{HomePlacement, PartitionMap};
-use crate::placement::{self, SLOT_COUNT};
+use crate::placement::{self};
 use crate::view::{NodeInfo, View};
 
 /// The homes under one map and one view.
@@ -29,8 +27,8 @@ struct Writers {
     nodes: Vec<NodeInfo>,
     /// The share of each node. Empty if they are equal.
     weights: Vec<u64>,
-    /// The number of writers still to be assigned.
-    vacancies: usize,
+    /// A file has one writer, and takes no share of the nodes.
+    is_file: bool,
     /// The nodes that reach the database, if another is cut off from it. They share that node's homes.
     substitutes: Vec<NodeInfo>,
 }
@@ -48,17 +46,13 @@ impl Homes {
                 .collect(),
             databases: names.iter().map(|name| Writers::new(name, map, view)).collect(),
         };
-        if view.weighs_homes() {
-            homes.assign_weights(map, view.nodes());
-        } else {
-            homes.fill_vacancies(view.nodes());
-        }
+        homes.assign_weights(map, view.nodes());
         homes
     }
 
     fn assign_weights(&mut self, map: &PartitionMap, nodes: &[NodeInfo]) {
         let mut servers = Vec::from_iter(&mut self.databases);
-        servers.retain(|writers| writers.vacancies > 0);
+        servers.retain(|writers| !writers.is_file);
         let sizes: Vec<_> = servers
             .iter()
             .map(|writers| (&writers.database, slots_of(&writers.database, map)))
@@ -70,30 +64,6 @@ impl Homes {
             if writers.weights.windows(2).all(|pair| pair[0] == pair[1]) {
                 writers.weights.clear();
             }
-        }
-    }
-
-    /// Assigns the writers of feature level 3, by rendezvous hashing with bounded loads: no node gets another
-    /// database while an eligible node has fewer.
-    fn fill_vacancies(&mut self, nodes: &[NodeInfo]) {
-        let mut candidates = Vec::new();
-        for (database, writers) in self.databases.iter().enumerate() {
-            let score = |node: &NodeInfo| Reverse(placement::score(writers.database.as_bytes(), &node.name));
-            candidates.extend((0..nodes.len()).map(|node| (score(&nodes[node]), database, node)));
-        }
-        candidates.sort_unstable();
-        let mut loads = vec![0; nodes.len()];
-        for load_max in 1..=self.databases.len() {
-            candidates.retain(|(_, database, node)| {
-                let writers = &mut self.databases[*database];
-                if writers.vacancies == 0 || loads[*node] >= load_max {
-                    return writers.vacancies > 0;
-                }
-                writers.nodes.push(nodes[*node].clone());
-                writers.vacancies -= 1;
-                loads[*node] += 1;
-                false
-            });
         }
     }
 
@@ -138,23 +108,16 @@ impl Writers {
         } else {
             Vec::new()
         };
-        let (nodes, vacancies) = if is_file {
-            (
-                Vec::from_iter(placement::highest(database.as_bytes(), candidates.into_iter()).cloned()),
-                0,
-            )
-        } else if view.groups_homes() || view.weighs_homes() {
-            // Rounds up, but not for the odd slot of an even division.
-            let share = (slots_of(database, map) - 1) * view.nodes().len() as u64;
-            (Vec::new(), share.div_ceil(SLOT_COUNT.into()).max(1) as usize)
+        let nodes = if is_file {
+            Vec::from_iter(placement::highest(database.as_bytes(), candidates.into_iter()).cloned())
         } else {
-            (view.nodes().to_vec(), 0)
+            Vec::new()
         };
         Self {
             database: database.clone(),
             nodes,
             weights: Vec::new(),
-            vacancies,
+            is_file,
             substitutes,
         }
     }

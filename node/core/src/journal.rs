@@ -77,8 +77,7 @@ pub struct Queue {
 pub struct Record {
     pub invalidations: Vec<Invalidation>,
     pub deliveries: Vec<DeliveryRecord>,
-    /// The earliest time of the rows that each queue has gained, in that queue's unit. Complete from feature
-    /// level 5 on.
+    /// The earliest time of the rows that each queue has gained, in that queue's unit.
     pub queued: BTreeMap<Queue, i64>,
 }
 

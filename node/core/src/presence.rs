@@ -21,7 +21,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::backoff::Backoff;
-use crate::feature::FeatureLevel;
 use crate::id::{
     AccountId, DataCenterNumber, DeviceClass, Generation, NodeName, SessionId, ShardId, ViewHash,
 };
@@ -296,8 +295,6 @@ pub enum RegistrarEvent {
     },
     /// A registration got no response, and never will.
     Failed { to: NodeName, request: u64 },
-    /// The cluster's feature level has risen.
-    LevelChanged(FeatureLevel),
     /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
     /// A deadline was reached.

@@ -60,8 +60,6 @@ pub enum Obstacle {
     /// It is starting, draining or not ready.
     NotServing,
     Unreachable,
-    /// Its release cannot report its load.
-    Outdated,
     RefusesLogins,
     /// It is near its connection limit. Above the mean, that is no reason to wait.
     Full,

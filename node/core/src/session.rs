@@ -247,9 +247,9 @@ pub struct Config {
     /// as online until the offline messages end. Entries that are found later are pushed.
     pub offline_search_ms: u64,
     /// The interval between checks for undelivered messages, in milliseconds. A check resumes the
-    /// conversations that are behind. Without a journal, it searches the database.
+    /// conversations that are behind.
     pub check_ms: u64,
-    /// The interval between searches with a journal, in milliseconds. They find rows that no node has
+    /// The interval between searches, in milliseconds. They find rows that no node has
     /// written.
     pub search_ms: u64,
     /// The timeout after which a database request is repeated, in milliseconds.

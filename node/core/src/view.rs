@@ -35,12 +35,6 @@ pub struct View {
     #[serde(default)]
     leaving: Vec<NodeName>,
     hash: ViewHash,
-    /// Whether all nodes place homes by [`crate::feature::Feature::GroupedHomes`].
-    #[serde(skip)]
-    groups_homes: bool,
-    /// Whether all nodes place homes by [`crate::feature::Feature::WeightedHomes`].
-    #[serde(skip)]
-    weighs_homes: bool,
     /// What the serving nodes cannot reach.
     #[serde(skip)]
     cutoffs: Cutoffs,
@@ -54,11 +48,7 @@ pub struct View {
 
 impl PartialEq for View {
     fn eq(&self, other: &Self) -> bool {
-        self.nodes == other.nodes
-            && self.leaving == other.leaving
-            && self.groups_homes == other.groups_homes
-            && self.weighs_homes == other.weighs_homes
-            && self.cutoffs == other.cutoffs
+        self.nodes == other.nodes && self.leaving == other.leaving && self.cutoffs == other.cutoffs
     }
 }
 
@@ -79,8 +69,6 @@ impl View {
             nodes,
             leaving: Vec::new(),
             hash,
-            groups_homes: false,
-            weighs_homes: false,
             cutoffs: Cutoffs::new(),
             without_shards: Vec::new(),
             owners: OnceLock::new(),
@@ -94,30 +82,6 @@ impl View {
         leaving.sort_unstable();
         leaving.dedup();
         Self { leaving, ..self }
-    }
-
-    /// Sets whether each database's homes are on few nodes; see [`crate::homes`].
-    #[must_use]
-    pub fn with_grouped_homes(self, groups_homes: bool) -> Self {
-        Self { groups_homes, ..self }
-    }
-
-    /// See [`Self::with_grouped_homes`].
-    #[must_use]
-    pub fn groups_homes(&self) -> bool {
-        self.groups_homes
-    }
-
-    /// Sets whether a node can hold a fraction of a database's homes; see [`crate::homes`].
-    #[must_use]
-    pub fn with_weighted_homes(self, weighs_homes: bool) -> Self {
-        Self { weighs_homes, ..self }
-    }
-
-    /// See [`Self::with_weighted_homes`].
-    #[must_use]
-    pub fn weighs_homes(&self) -> bool {
-        self.weighs_homes
     }
 
     /// Sets what the nodes cannot reach; see [`crate::duty`].

@@ -60,8 +60,6 @@ pub struct Found<'a> {
     pub members: &'a [RoomMember],
     /// Set if the cluster replicates to other data centres.
     pub replication: Option<Replication<'a>>,
-    /// Whether every node understands [`Refusal::Unchanged`].
-    pub reports_unchanged: bool,
 }
 
 /// Decides a batch against the locked state of its conversation. `now_ns` is the wall clock in Unix
@@ -122,7 +120,6 @@ pub fn decide_with(
         encrypted_members_max: batch.encrypted_members_max,
         now_ns,
         replication: found.replication,
-        reports_unchanged: found.reports_unchanged,
         events: Vec::new(),
     };
     let mut verdicts: Vec<Verdict> = batch
@@ -234,7 +231,6 @@ pub struct Decider<'a> {
     encrypted_members_max: u32,
     now_ns: i64,
     replication: Option<Replication<'a>>,
-    reports_unchanged: bool,
     /// The events that this batch has stored.
     events: Vec<EventRecord>,
 }
@@ -279,7 +275,7 @@ impl Decider<'_> {
         if self.changes_nothing(submission.operation, &allowed) {
             // An event must still be written, because it may override a concurrent change in another data
             // centre.
-            if self.replication.is_none() && self.reports_unchanged {
+            if self.replication.is_none() {
                 return self.refuse(submission, Refusal::Unchanged);
             }
             allowed.kind = EntryKind::Unannounced;

@@ -34,7 +34,6 @@ mod writes;
 use serde::{Deserialize, Serialize};
 
 use super::ConversationState;
-use crate::feature::FeatureLevel;
 use crate::id::{AccountId, DataCenterNumber, Seq};
 
 pub use baseline::Baseline;
@@ -129,8 +128,6 @@ pub struct KnownEvent {
 pub struct Replication<'a> {
     /// This data centre.
     pub data_center: DataCenterNumber,
-    /// The cluster's feature level.
-    pub level: FeatureLevel,
     /// The [time for new events](crate::border::clock), in Unix nanoseconds.
     pub now_ns: i64,
     /// The stored events with the `mid`s that the submissions look up.

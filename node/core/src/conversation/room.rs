@@ -92,8 +92,7 @@ pub enum RoomOperation {
     /// The founder of an encrypted room stores its signed list; the body is a
     /// [`MemberList`](super::MemberList).
     MemberList,
-    /// A [`Self::Pull`] that needs the account's consent. This and the following operations need
-    /// [`Feature::Invitations`](crate::feature::Feature::Invitations).
+    /// A [`Self::Pull`] that needs the account's consent.
     Invite,
     /// The sender accepts its invitation.
     Accept,

@@ -10,7 +10,6 @@ use crate::backoff::Backoff;
 use crate::conversation::starting_cursor;
 use crate::delivery::locations::Locations;
 use crate::delivery::{Addressee, Committed, Config, Effect, Event, Push, goes_to_nodes};
-use crate::feature::{Feature, FeatureLevel};
 use crate::id::{AccountId, NodeName, SessionId};
 use crate::placement;
 use crate::presence::{Lookup, SessionEntry};
@@ -68,7 +67,6 @@ pub struct Delivery {
     pending: usize,
     last_request: u64,
     scan_at: Option<Moment>,
-    level: FeatureLevel,
     /// Only for the planted bug.
     nobody_until: BTreeMap<AccountId, Moment>,
 }
@@ -86,7 +84,6 @@ impl Delivery {
             pending: 0,
             last_request: 0,
             scan_at: None,
-            level: FeatureLevel::BASE,
             nobody_until: BTreeMap::new(),
         }
     }
@@ -115,7 +112,6 @@ impl Delivery {
                     self.ask(now, asked.items, effects);
                 }
             }
-            Event::LevelChanged(level) => self.level = level,
             Event::Timer => self.timer(now, effects),
         }
     }
@@ -174,7 +170,7 @@ impl Delivery {
     fn send_to_nodes(&self, committed: &Committed, sends: &mut BTreeMap<NodeName, Vec<Push>>) -> bool {
         let members = &committed.members;
         let entries = &committed.entries;
-        if !committed.others.is_empty() || !self.level.enables(Feature::NodeFanOut) {
+        if !committed.others.is_empty() {
             return false;
         }
         let first = entries.first().map(|(_, origin)| *origin);

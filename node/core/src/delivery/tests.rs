@@ -103,11 +103,10 @@ fn session_of(push: &Push) -> SessionId {
 }
 
 #[test]
-fn room_goes_to_serving_and_draining_nodes_if_that_is_cheaper_and_understood() {
-    let route = |level, members: usize| {
+fn room_goes_to_serving_and_draining_nodes_if_that_is_cheaper() {
+    let route = |members: usize| {
         let mut rig = Rig::new();
         rig.event(Event::ViewChanged(view_with_leaving(&["n0"], &["n1", "n2"])));
-        rig.event(Event::LevelChanged(FeatureLevel(level)));
         let since = Seq(0);
         let accounts = Vec::new();
         let room = Committed {
@@ -123,9 +122,9 @@ fn room_goes_to_serving_and_draining_nodes_if_that_is_cheaper_and_understood() {
             Effect::Send { .. } => "accounts",
         }))
     };
-    assert_eq!([route(3, 101), route(4, 1)], [["lookup"]; 2]);
-    assert_eq!([route(4, 2), route(4, 100)], [["accounts"; 3]; 2]);
-    assert_eq!(route(4, 101), ["room"; 3]);
+    assert_eq!(route(1), ["lookup"]);
+    assert_eq!([route(2), route(100)], [["accounts"; 3]; 2]);
+    assert_eq!(route(101), ["room"; 3]);
 }
 
 #[test]

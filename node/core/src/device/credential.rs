@@ -83,12 +83,6 @@ impl Credentials {
         self.0.is_empty()
     }
 
-    /// Returns whether there is a credential, valid or not, and not only the traces of removed devices.
-    #[must_use]
-    pub fn has_issued(&self) -> bool {
-        self.0.values().any(|register| register.credential.is_some())
-    }
-
     /// Returns whether a token's credential has been neither revoked nor replaced.
     pub(super) fn holds(&self, digest: &TokenDigest) -> bool {
         let mut valid = self.0.values().filter(|register| !register.is_revoked);

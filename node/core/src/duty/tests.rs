@@ -57,8 +57,7 @@ fn duty_has_its_released_owner_until_that_is_cut_off_from_what_it_needs() {
         (Duty::CeilingSum("mailboxes"), "mailboxes", "d0 d1"),
         (Duty::Outbox(d0, None), "webhook\0d0", "d0 d1"),
         (Duty::Outbox(d0, Some(&hook)), "webhook\0d0", "d0 d1 hook"),
-        (Duty::BotWebhook(Some(alice)), "bot\0alice", "d0 d1 bot"),
-        (Duty::BotWebhook(None), "bot webhooks", "d0 d1 bot"),
+        (Duty::BotWebhook(alice), "bot\0alice", "d0 d1 bot"),
         (Duty::Push(d0), "webhook\0d0", "d0 d1 push"),
         (Duty::BorderGateway(d0, west), "border\0\x02d0", "d0 d1 west"),
         (
@@ -112,7 +111,7 @@ fn only_the_homes_that_cannot_commit_move() {
     let d0 = database("d0");
     for kind in [HomePlacement::PerConversation, HomePlacement::PerDatabase] {
         let map = PartitionMap::even(&[(d0.clone(), kind), (database("d1"), kind)]).unwrap();
-        let view = View::clone(&view(&NODES[..3])).with_weighted_homes(true);
+        let view = View::clone(&view(&NODES[..3]));
         let before = Homes::new(&map, &view);
         for lost in NODES[..3].iter().map(|name| node(name)) {
             let after = Homes::new(&map, &cut(&view, [lost.clone()], &Dependency::database(&d0)));

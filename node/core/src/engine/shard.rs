@@ -170,10 +170,6 @@ impl Shard {
                 self.owner_event(now, OwnerEvent::GiveUp, sink);
             }
             Input::Rewound => self.home_event(now, home::Event::GiveUp, sink),
-            Input::Level(level) => {
-                self.registrar_event(now, RegistrarEvent::LevelChanged(level), sink);
-                self.delivery_event(now, delivery::Event::LevelChanged(level), sink);
-            }
             Input::Timer => self.timer(now, sink),
         }
         self.drain(now, sink);

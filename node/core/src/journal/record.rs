@@ -214,7 +214,7 @@ mod tests {
         .concat();
         assert_eq!(Record::decode(&row).as_ref(), Some(&record));
         assert_eq!(record.encode(), std::slice::from_ref(&row));
-        // Nodes of 0.5.0 ignore what follows the delivery records.
+        // Old rows end after the delivery records.
         for time in [4, 3, 5] {
             record.add_queued(Queue { table: 40, number: 1 }, time);
         }

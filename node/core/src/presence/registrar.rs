@@ -8,7 +8,6 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::feature::Feature;
 use crate::id::{NodeName, SessionId};
 use crate::placement::{self, AccountOwners};
 use crate::presence::{Config, Digest, RegistrarEffect, RegistrarEvent, Registration};
@@ -51,7 +50,6 @@ pub struct Registrar {
     sessions: BTreeMap<SessionId, Registration>,
     /// One for each node of the view.
     peers: BTreeMap<NodeName, Peer>,
-    uses_digests: bool,
     heartbeat_at: Moment,
     /// When the last node joined, and when repairs began to wait for the joins to end.
     last_join: Option<(Moment, Moment)>,
@@ -84,7 +82,6 @@ impl Registrar {
             peers: peers.collect(),
             view,
             sessions: BTreeMap::new(),
-            uses_digests: false,
             heartbeat_at: now,
             last_join: None,
             repairs_from: now,
@@ -127,9 +124,6 @@ impl Registrar {
                 }
             }
             RegistrarEvent::ViewChanged(view) => self.change_view(now, view),
-            RegistrarEvent::LevelChanged(level) => {
-                self.uses_digests = level.enables(Feature::PresenceDigests)
-            }
             RegistrarEvent::Timer => {}
         }
         self.send_logins(now, effects);

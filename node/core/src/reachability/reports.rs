@@ -3,7 +3,7 @@
 //! Each node also relays the reports that it has from their authors, so all nodes agree despite a broken
 //! link.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{Cutoffs, Standings};
 use crate::id::{Generation, NodeName};
@@ -27,20 +27,14 @@ pub struct Reports {
     own: Option<Report>,
     /// What each peer sent last.
     received: BTreeMap<NodeName, Vec<Report>>,
-    /// The peers that run a version without reports.
-    outdated: BTreeSet<NodeName>,
 }
 
 impl Reports {
-    /// Updates this node's report. It stays empty while an outdated peer serves, because all nodes must place
-    /// duties alike.
-    pub fn set_own(&mut self, node: &NodeName, mut standings: Standings, view: &View) {
+    /// Updates this node's report.
+    pub fn set_own(&mut self, node: &NodeName, standings: Standings, view: &View) {
         let Some(generation) = view.get(node).map(|own| own.boot_generation) else {
             return;
         };
-        if self.outdated.iter().any(|peer| view.may_have_sessions(peer)) {
-            standings.clear();
-        }
         let revision = match &self.own {
             None if standings.is_empty() => return,
             None => 0,
@@ -57,20 +51,12 @@ impl Reports {
 
     /// Replaces what a peer has sent.
     pub fn receive(&mut self, peer: NodeName, reports: Vec<Report>) {
-        self.outdated.remove(&peer);
         self.received.insert(peer, reports);
-    }
-
-    /// Records that a peer runs a version without reports.
-    pub fn set_outdated(&mut self, peer: NodeName) {
-        self.received.remove(&peer);
-        self.outdated.insert(peer);
     }
 
     /// Drops what is known from peers that have left.
     pub fn retain(&mut self, is_member: impl Fn(&NodeName) -> bool) {
         self.received.retain(|peer, _| is_member(peer));
-        self.outdated.retain(is_member);
     }
 
     /// Returns the reports to send to every peer.

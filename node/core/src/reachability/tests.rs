@@ -187,15 +187,3 @@ fn newest_report_arrives_around_a_broken_link_and_ends_with_its_generation() {
     c.receive(node("b"), b.outgoing());
     assert!(c.cutoffs(&view).is_empty());
 }
-
-#[test]
-fn node_keeps_its_duties_while_an_older_version_serves() {
-    let view = view(&NAMES);
-    let mut reports = Reports::default();
-    reports.set_outdated(node("b"));
-    reports.set_own(&node("a"), cut_off(), &view);
-    assert!(reports.cutoffs(&view).is_empty());
-    reports.receive(node("b"), Vec::new());
-    reports.set_own(&node("a"), cut_off(), &view);
-    assert_eq!(reports.cutoffs(&view).len(), 1);
-}

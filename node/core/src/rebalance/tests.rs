@@ -229,8 +229,8 @@ fn unmovable_sessions_stall_the_run() {
 
 #[test]
 fn obstacle_pauses_a_run_unless_it_is_a_full_node_above_the_mean() {
-    use Obstacle::{Full, NotServing, Outdated, RefusesLogins, Unreachable};
-    for obstacle in [NotServing, Unreachable, Outdated, RefusesLogins, Full] {
+    use Obstacle::{Full, NotServing, RefusesLogins, Unreachable};
+    for obstacle in [NotServing, Unreachable, RefusesLogins, Full] {
         for index in [0, 1] {
             let mut world = World::new(Random, &[1_000, 0], 1);
             assert!(world.run(MINUTE_MS) > 0);

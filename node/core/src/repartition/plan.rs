@@ -76,7 +76,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Returns whether this is a split without a rollback window, which every feature level can run.
+    /// Returns whether this is a split without a rollback window.
     #[must_use]
     pub fn is_plain_split(&self) -> bool {
         self.kind == Kind::Split && self.direction == Direction::OneWay

@@ -649,17 +649,10 @@ fn skipped_entries_rarely_save_the_cursor() {
 }
 
 #[test]
-fn without_a_journal_searches_at_registration_on_request_and_every_minute() {
+fn requested_search_is_retried_after_a_failure() {
     let (mut rig, _) = Rig::ready(Config::default(), &[]);
     let again = [Effect::FetchUndelivered { all: false }];
-    assert_eq!(rig.event(Event::Registered), again);
-    // A registration during a search needs another search, because that one began too early.
-    assert_eq!(rig.event(Event::Registered), []);
-    assert_eq!(rig.undelivered(&[]), again);
-    rig.undelivered(&[]);
     assert_eq!(rig.event(Event::Search(Arc::new(Slots::all()))), again);
-    rig.undelivered(&[]);
-    assert_eq!(rig.at(rig.now + 60_000), again);
     assert_eq!(rig.event(Event::UndeliveredFailed), []);
     assert_eq!(rig.at(rig.now + 500), again);
 }

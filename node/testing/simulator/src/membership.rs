@@ -61,9 +61,7 @@ impl Views {
                 boot_generation: Generation(boot),
             })
         });
-        let view = View::new(nodes.collect())
-            .with_grouped_homes(options.has_load())
-            .with_weighted_homes(options.has_load() && options.journal_from() == 0);
+        let view = View::new(nodes.collect());
         self.known
             .entry(view.hash())
             .or_insert_with(|| Arc::new(view))

@@ -112,7 +112,7 @@ impl World {
         let lost_share = self.options.lost_deliveries().filter(|_| has_entries);
         if lost_share.is_some_and(|share| self.chance(share)) {
             // The journal repairs it within the latency that is allowed without faults.
-            if !self.nodes[to].is_journaled {
+            if !self.options.reads_journals() {
                 self.checker.record_fault(self.now, self.now + MILLISECOND);
             }
             return;

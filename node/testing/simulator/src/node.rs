@@ -82,8 +82,6 @@ pub(crate) struct Node {
     workers: Vec<Worker>,
     dispatcher: Dispatcher,
     journals: Vec<Follower>,
-    pub(crate) is_journaled: bool,
-    uses_digests: bool,
     pub(crate) sessions: BTreeMap<SessionId, NodeSession>,
     /// The tag and the session of each submission in flight.
     pub(crate) tags: BTreeMap<MessageKey, (u64, SessionId)>,
@@ -129,8 +127,6 @@ impl World {
             skew_ns: self.random.random_range(-2_000_000_000..2_000_000_000),
             dispatcher: Dispatcher::new(self.options.core_mutations()),
             journals: vec![Follower { reader, due: Some(0) }; self.databases.len()],
-            is_journaled: false,
-            uses_digests: false,
             workers: shards.into_iter().map(Worker::from).collect(),
             view,
             reachability: Reachability::default(),
@@ -162,7 +158,7 @@ impl World {
         self.nodes[node].view = view.clone();
         let ignores_cutoffs = self.options.mutation == Some(Mutation::IgnoredCutoffs);
         self.post(node, Input::View(if ignores_cutoffs { gossiped } else { view }));
-        if !self.nodes[node].is_journaled {
+        if !self.options.reads_journals() {
             self.nodes[node].dispatcher.search(&Slots::all());
         }
     }

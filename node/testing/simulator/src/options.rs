@@ -290,8 +290,7 @@ impl Options {
         self.mutation.is_none()
     }
 
-    /// Returns whether nodes behave as under load: they group homes, pace commits and defer cursors. Half of
-    /// the seeds do.
+    /// Returns whether nodes behave as under load: they pace commits and defer cursors. Half of the seeds do.
     pub(crate) fn has_load(&self) -> bool {
         self.mutation.is_none() && self.seed % 4 >= 2
     }
@@ -338,23 +337,15 @@ impl Options {
         })
     }
 
-    /// Returns when the feature level rises from 3 to 4. Most planted bugs stay at 3, where no journal hides
-    /// a lost push.
-    pub(crate) fn journal_from(&self) -> u64 {
-        match self.mutation {
-            None if self.seed % 3 == 1 => self.end() / 3,
-            None | Some(Mutation::IgnoredGaps | Mutation::MissingHead | Mutation::IgnoredRemovals) => 0,
-            Some(_) => u64::MAX,
-        }
-    }
-
-    /// Returns when presence heartbeats become digests. In a quarter of the seeds that is in mid-run.
-    pub(crate) fn digests_from(&self) -> u64 {
-        match self.mutation {
-            None if self.seed % 4 == 1 => self.end() / 2,
-            None => self.journal_from(),
-            Some(_) => u64::MAX,
-        }
+    /// Returns whether nodes read the journals. With most planted bugs they do not, because a journal would
+    /// hide a lost push. Sessions then search at every check and view change.
+    pub(crate) fn reads_journals(&self) -> bool {
+        self.mutation.is_none_or(|mutation| {
+            matches!(
+                mutation,
+                Mutation::IgnoredGaps | Mutation::MissingHead | Mutation::IgnoredRemovals
+            )
+        })
     }
 
     /// Returns the share of deliveries that are lost without any other fault.

@@ -170,7 +170,11 @@ fn assigned_name_outranks_the_first_login_which_outranks_later_ones() {
     for (loser, winner) in ranked.iter().zip(&ranked[1..]) {
         assert_eq!(&loser.merge(winner), winner);
         assert!(winner.live().unwrap().revokes(loser.live().unwrap()));
-        assert_eq!(winner.encode(), created(1, "").encode(), "0.2.0 can decode it");
+        assert_eq!(
+            winner.encode(),
+            created(1, "").encode(),
+            "the record has no further field"
+        );
     }
 }
 

@@ -107,8 +107,7 @@ impl Digest {
         }
     }
 
-    /// Marks the digest of registers as that of an encrypted conversation. The hash stays as version 0.3.0
-    /// computes it.
+    /// Marks the digest of registers as that of an encrypted conversation. The hash does not change.
     pub fn mark_encrypted(&mut self) {
         self.versions = vec![1];
     }

@@ -24,10 +24,6 @@ fn repartitions_run_at_once_up_to_the_limit_unless_they_share_a_database() {
     state.apply(Command::Initialise(PartitionMap::even(&databases).unwrap()));
     let id = |source: u32| OperationId(format!("from-d{source}"));
     let behind = |source| Response::Refused(Refused::Running(id(source)));
-    assert_eq!(
-        start(0, "a", 1).required_feature(),
-        Some(Feature::ConcurrentRepartitions)
-    );
     assert_eq!(state.apply(start(0, "a", 0)), Response::Done);
     for refused in [start(1, "b", 0), start(1, "a", 1), start(1, "d0", 1)] {
         assert_eq!(state.apply(refused), behind(0));

@@ -163,17 +163,6 @@ fn outdated_progress_is_refused() {
 }
 
 #[test]
-fn everything_but_a_plain_split_needs_the_feature() {
-    let mut throttled = Start::from(plan("a"));
-    assert_eq!(Command::Start(throttled.clone()).required_feature(), None);
-    throttled.settings.rows_per_second = 1;
-    for start in [throttled, reversible(plan("a")), whole(Kind::Move, "d2").into()] {
-        let feature = Command::Start(start).required_feature();
-        assert_eq!(feature, Some(Feature::RepartitionControl));
-    }
-}
-
-#[test]
 fn plain_split_is_encoded_as_in_the_first_release() {
     let released = concat!(
         r#"{"operation":"a","from":1000,"until":524288,"source":"d0","source_epoch":1,"#,
@@ -194,8 +183,6 @@ fn divide_adds_a_range_in_place_and_needs_its_feature_like_a_hold() {
         target: name("d0"),
         ..plan("a")
     };
-    let command = Command::Start(divide.clone().into());
-    assert_eq!(command.required_feature(), Some(Feature::DividedRanges));
     let mut state = started(divide.clone().into());
     assert_eq!(
         publish(&mut state, &[MapChange::Move]),
@@ -212,11 +199,4 @@ fn divide_adds_a_range_in_place_and_needs_its_feature_like_a_hold() {
     ] {
         assert!(matches!(with_map().check_start(&start), Err(Refused::BadPlan(_))));
     }
-    let settings = Settings {
-        hold: Hold::Cutover,
-        ..Settings::default()
-    };
-    let operation = id();
-    let command = Command::Update { operation, settings };
-    assert_eq!(command.required_feature(), Some(Feature::RepartitionHolds));
 }

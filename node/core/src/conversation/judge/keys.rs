@@ -6,7 +6,6 @@ use crate::conversation::{
     Grants, KeyOperation, MemberList, Operation, Refusal, Replication, RoomBody, RoomOperation, Standing,
     Submission, Write, next_key_epoch,
 };
-use crate::feature::Feature;
 use crate::id::AccountId;
 use tim_wire::extension::message::ENCRYPTED_PLACEHOLDER;
 
@@ -93,13 +92,12 @@ impl Decider<'_> {
     /// members in any order of arrival, so the events that an outsider can cause need not count. Federated
     /// rooms have no such events.
     fn epoch_covers_members(&self) -> bool {
-        let is_enabled = |own: Replication<'_>| own.level.enables(Feature::Convergence);
         let is_signed = self
             .state
             .replica
             .as_ref()
             .is_some_and(|replica| replica.is_signed);
-        self.replication.is_some_and(is_enabled) && self.state.room.is_some() && !is_signed
+        self.replication.is_some() && self.state.room.is_some() && !is_signed
     }
 
     /// Returns whether the entry changes the membership. An event counts even if its write loses, so that the

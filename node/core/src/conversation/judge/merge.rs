@@ -12,7 +12,6 @@ use crate::conversation::{
     KnownEvent, Operation, Refusal, Registers, Relation, Replica, Replicated, Room, RoomMember, RoomMove,
     RoomOperation, Side, Standing, Submission, Verdict, Write,
 };
-use crate::feature::Feature;
 use crate::id::{AccountId, DataCenterNumber, MessageKey, Mid, Seq};
 
 impl Decider<'_> {
@@ -106,14 +105,12 @@ impl Decider<'_> {
                     return Vec::new();
                 };
                 let row = step.member.as_ref().map(|after| self.row(&after.account));
-                // Other clusters may run any version, and their rooms have no managers.
-                let own = self.replication.filter(|_| submission.federated.is_none());
                 registers.writes_for_room(RoomRequest {
                     submission,
                     before,
                     after,
                     member: row.as_ref().zip(step.member.as_ref()),
-                    has_rank_writes: own.is_some_and(|own| own.level.enables(Feature::Convergence)),
+                    has_rank_writes: self.replication.is_some() && submission.federated.is_none(),
                 })
             }
             _ => Vec::new(),

@@ -384,7 +384,6 @@ fn removal_and_block_end_a_relation() {
             (None, Blocked),
             EntryKind::Unannounced,
         ),
-        ((None, Blocked), remove, (None, Blocked), EntryKind::Unannounced),
         ((None, None), block, (Blocked, None), EntryKind::AccountBlocked),
         ((Added, Added), block, (Blocked, None), EntryKind::Unannounced),
         (
@@ -409,6 +408,8 @@ fn removal_and_block_end_a_relation() {
         (verdicts, changed),
         (vec![Verdict::Refuse(Refusal::NotRelated)], false)
     );
+    let (verdicts, _, _) = apply(&with(None, Blocked), &[], &nothing, 1);
+    assert_eq!(verdicts, [Verdict::Refuse(Refusal::Unchanged)]);
     let oneself = batch(0, vec![submission("a", "a", 1, block)]);
     let (verdicts, _, _) = apply(&ConversationState::default(), &[], &oneself, 1);
     assert_eq!(verdicts, [Verdict::Refuse(Refusal::OwnAccount)]);

@@ -149,8 +149,7 @@ pub enum Write {
     HistoryHidden(bool),
     /// See [`RoomMember::muted_until_ms`].
     Muted(AccountId, i64),
-    /// The room's founder. This write and the next two need
-    /// [`Feature::Convergence`](crate::feature::Feature::Convergence).
+    /// The room's founder.
     Founder(AccountId),
     /// The room's managers. It replaces every earlier [`Self::Manager`].
     Managers(Vec<AccountId>),
@@ -399,7 +398,7 @@ impl Registers {
                 Write::HistoryHidden(settings.history_hidden),
             ),
         ];
-        // Version 0.2.0 cannot decode these, and no event has written them while it runs.
+        // These are left out until an event has written them.
         let newer = [
             (
                 stamps.announcement.stamp,

@@ -27,8 +27,6 @@ const NOW_NS: i64 = 1_798_243_200_000_000_000;
 #[derive(Clone, Default)]
 struct Site {
     number: u8,
-    /// It runs at the feature level of version 0.2.0.
-    is_at_level_2: bool,
     /// How far its clock has been set ahead.
     clock_ns: i64,
     state: ConversationState,
@@ -95,11 +93,6 @@ impl Site {
             members: &self.members,
             replication: Some(Replication {
                 data_center: DataCenterNumber(self.number),
-                level: if self.is_at_level_2 {
-                    FeatureLevel(2)
-                } else {
-                    FeatureLevel::SUPPORTED
-                },
                 now_ns: NOW_NS + self.clock_ns,
                 events: &events,
             }),
@@ -468,10 +461,7 @@ fn a_system_message_to_a_deleted_account_loses_its_body() {
 /// These bytes are stored and cross the link, so a change needs a new format version.
 #[test]
 fn encodings_are_pinned() {
-    let (mut site, west) = handover_and_leave(Site {
-        is_at_level_2: true,
-        ..room()
-    });
+    let (mut site, west) = handover_and_leave(room());
     site.commit(west.events());
     site.submit(submission(6, "a", "c", Operation::Room(RoomOperation::Ban)));
     let mut replica = Replica::clone(site.state.replica.as_ref().unwrap());

@@ -19,7 +19,8 @@ pub(in crate::conversation) struct RoomRequest<'a> {
     pub(in crate::conversation) after: &'a Room,
     /// The row that it changes, before and after.
     pub(in crate::conversation) member: Option<(&'a RoomMember, &'a RoomMember)>,
-    /// Whether every recipient knows [`Write::Founder`], [`Write::Managers`] and [`Write::Manager`].
+    /// Whether to use [`Write::Founder`], [`Write::Managers`] and [`Write::Manager`]. Federated rooms do not,
+    /// because they have no managers.
     pub(in crate::conversation) has_rank_writes: bool,
 }
 

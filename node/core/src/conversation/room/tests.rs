@@ -385,7 +385,7 @@ fn the_founder_hands_over_and_then_may_leave() {
         ..RoomChange::default()
     };
     assert_eq!(world.modify("f", to("s")).err(), Some(Refusal::Malformed));
-    world.modify("m", to("m")).unwrap();
+    assert_eq!(world.modify("m", to("m")), Err(Refusal::Unchanged));
     assert_eq!(world.room().founder, account("f"), "only the founder hands over");
     world.modify("f", to("p")).unwrap();
     assert_eq!(world.room().founder, account("p"));

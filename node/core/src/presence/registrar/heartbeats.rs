@@ -1,7 +1,6 @@
 //! Heartbeats, which renew a node's sessions and find those that an owner lacks.
 //!
-//! A heartbeat is a digest, followed by a list of the buckets that differ. Below
-//! [`Feature::PresenceDigests`](crate::feature::Feature::PresenceDigests), it is the whole list.
+//! A heartbeat is a digest, followed by a list of the buckets that differ.
 
 use super::queue::Reason;
 use super::{Peer, Registrar};
@@ -72,14 +71,9 @@ impl Registrar {
             } else if extra_at.is_some() {
                 peer.heartbeats.extra_at = None;
             }
-            if self.uses_digests {
-                let digest = Box::new(peer.digest.clone());
-                let to = to.clone();
-                effects.push(RegistrarEffect::Compare { to, view, digest });
-            } else {
-                let sessions = Vec::from_iter(peer.listed());
-                list(&self.config, &mut self.last_request, to, view, &sessions, effects);
-            }
+            let digest = Box::new(peer.digest.clone());
+            let to = to.clone();
+            effects.push(RegistrarEffect::Compare { to, view, digest });
         }
     }
 

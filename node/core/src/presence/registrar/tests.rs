@@ -1,7 +1,6 @@
 use std::ops::RangeInclusive;
 
 use super::*;
-use crate::feature::FeatureLevel;
 use crate::fixture::{node, view};
 use crate::id::{AccountId, ViewHash};
 use crate::presence::digest::bucket;
@@ -111,6 +110,15 @@ impl Rig {
             } if *to == node("n1") => Some((*view, *whole, sessions.clone())),
             _ => None,
         })
+    }
+
+    /// Returns the number of digests that node 1 got.
+    fn digests(&mut self) -> usize {
+        let digests = self.take(|_, effect| match effect {
+            RegistrarEffect::Compare { to, .. } if *to == node("n1") => Some(()),
+            _ => None,
+        });
+        digests.len()
     }
 
     fn registered(&mut self) -> Vec<u64> {
@@ -297,23 +305,38 @@ fn heartbeats_continue_during_a_repair_and_one_follows_it() {
     rig.accept_all();
     rig.missing("n1", 1..=1);
     rig.wait(4_999);
-    assert_eq!(rig.lists(), []);
+    assert_eq!(rig.digests(), 0);
     rig.wait(1);
+    assert_eq!(rig.digests(), 1);
+    rig.accept_all();
+    rig.wait(0);
+    assert_eq!(rig.digests(), 1);
+}
+
+#[test]
+fn whole_list_is_sent_in_parts() {
+    let (mut rig, account) = two_nodes(batches_of(2));
+    rig.log_in(&account, 1..=5);
+    rig.accept_all();
+    rig.post(RegistrarEvent::Compared {
+        from: node("n1"),
+        comparison: Comparison {
+            view: view(&TWO).hash(),
+            differing: Buckets(0),
+            needs_list: true,
+        },
+    });
     let parts = rig
         .lists()
         .into_iter()
         .map(|(_, whole, sessions)| (whole, sessions.len()));
     assert_eq!(Vec::from_iter(parts), [(false, 2), (false, 2), (true, 1)]);
-    rig.accept_all();
-    rig.wait(0);
-    assert_eq!(rig.lists().len(), 3);
 }
 
 #[test]
 fn digest_is_followed_by_what_the_owner_needs() {
     let (mut rig, account) = two_nodes(Config::default());
     let current = view(&TWO).hash();
-    rig.post(RegistrarEvent::LevelChanged(FeatureLevel::SUPPORTED));
     rig.log_in(&account, 1..=1);
     rig.log_in(&account_of("n0", &view(&TWO)), 2..=2);
     rig.accept_all();

@@ -27,8 +27,6 @@ pub(super) struct Search {
     scope: Option<Arc<Slots>>,
     /// When the last search of all slots began.
     began: Moment,
-    /// See [`Session::set_journaled`].
-    is_journaled: bool,
     /// Whether homes can find the session in the presence registry.
     is_registered: bool,
     running_until: Option<Moment>,
@@ -46,7 +44,6 @@ impl Search {
             began: due,
             next_scope: None,
             scope: None,
-            is_journaled: false,
             is_registered: false,
             running_until: None,
             answered: false,
@@ -110,12 +107,6 @@ impl Search {
 }
 
 impl Session {
-    /// Sets whether the node follows the journals, and so reports every lost push with an
-    /// [`Event::Head`](crate::session::Event::Head).
-    pub fn set_journaled(&mut self, is_journaled: bool) {
-        self.search.is_journaled = is_journaled;
-    }
-
     /// Returns the slots to which the last [`Effect::FetchUndelivered`] is limited, if any.
     #[must_use]
     pub fn search_scope(&self) -> Option<Arc<Slots>> {
@@ -131,7 +122,7 @@ impl Session {
 
     pub(super) fn registered(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let was_registered = std::mem::replace(&mut self.search.is_registered, true);
-        if !(was_registered && self.search.is_journaled) {
+        if !was_registered {
             self.search.want(now);
             self.search_if_due(now, effects);
         }
@@ -173,7 +164,7 @@ impl Session {
         // After a timeout the first request may still be answered, so its start counts, and a search wanted
         // since then follows.
         if !search.is_running() {
-            let needs_all = !search.is_journaled || now.since_ms(search.began) >= self.config.search_ms;
+            let needs_all = now.since_ms(search.began) >= self.config.search_ms;
             if !std::mem::take(&mut search.is_wanted) && !needs_all {
                 search.due = now.plus_ms(self.config.check_ms);
                 self.silent = false;

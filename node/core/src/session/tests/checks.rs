@@ -15,9 +15,7 @@ fn check(rig: &mut Rig) -> bool {
 }
 
 fn idle() -> Rig {
-    let mut rig = Rig::ready(Config::default(), &[(CHAT, 1, 1)]).0;
-    rig.session.set_journaled(true);
-    rig
+    Rig::ready(Config::default(), &[(CHAT, 1, 1)]).0
 }
 
 fn head(seq: u64) -> Event {
@@ -32,7 +30,7 @@ fn slots(conversations: &[ConversationId]) -> Arc<Slots> {
 }
 
 #[test]
-fn with_a_journal_a_session_searches_daily() {
+fn session_searches_daily() {
     let mut rig = idle();
     assert_eq!(rig.event(Event::Registered), []);
     let searched: Vec<u32> = (1..=3_000).filter(|_| check(&mut rig)).collect();

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use tim_core::conversation::{
     ConversationBatch, ConversationState, Found, Replication, SentMessages, Submission, decide,
 };
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{DataCenterNumber, Epoch, Version};
 
 pub(super) fn check(input: &[u8]) {
@@ -26,7 +25,6 @@ pub(super) fn check(input: &[u8]) {
     };
     let replication = Replication {
         data_center: DataCenterNumber(1),
-        level: FeatureLevel::SUPPORTED,
         now_ns: 1,
         events: &[],
     };

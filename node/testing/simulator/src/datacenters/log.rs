@@ -8,7 +8,6 @@ use tim_core::conversation::{
     EventRecord, EventRef, Found, KnownEntry, KnownEvent, Rank, Relation, Relations, Replica, Replication,
     RoomMember, SentMessages, Side, Standing, Submission, Verdict, Write, concerned, decide, next_key_epoch,
 };
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ContentHash, ConversationId, DataCenterNumber, Epoch, Mid, Seq};
 
 use super::checker::Witness;
@@ -73,7 +72,6 @@ impl Log {
             members: &members,
             replication: context.data_center.map(|data_center| Replication {
                 data_center,
-                level: FeatureLevel::SUPPORTED,
                 now_ns: context.now_ns,
                 events: &events,
             }),

@@ -1,8 +1,6 @@
 //! Follows the journals, and drives the node's dispatcher.
 
 use tim_core::dispatch::{Dispatcher, Posts, TICK_MS};
-use tim_core::engine::Input;
-use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, SessionId};
 use tim_core::journal::{Query, Reader, Row, Update};
 use tim_core::slots::Slots;
@@ -29,17 +27,10 @@ impl World {
         if self.options.has_cutoffs() {
             self.reachability_tick(node);
         }
-        let now = self.now;
-        if now < self.options.journal_from() {
+        if !self.options.reads_journals() {
             return;
         }
-        if !std::mem::replace(&mut self.nodes[node].is_journaled, true) {
-            self.post(node, Input::Level(Feature::Journal.level()));
-        }
-        if now >= self.options.digests_from() && !std::mem::replace(&mut self.nodes[node].uses_digests, true)
-        {
-            self.post(node, Input::Level(Feature::PresenceDigests.level()));
-        }
+        let now = self.now;
         for database in 0..self.databases.len() {
             if self.nodes[node].journals[database]
                 .due

@@ -97,11 +97,14 @@ impl World {
         let class = self.clients[client].device;
         let account = self.accounts[member.account].clone();
         let mutations = self.options.core_mutations();
-        let config = session::Config {
+        let mut config = session::Config {
             mutations,
             offline_batch_bytes: OFFLINE_BATCH_BYTES,
             ..session::Config::default()
         };
+        if !self.options.reads_journals() {
+            config.search_ms = 0;
+        }
         let login_ns = self.wall_ns(node);
         self.nodes[node].dispatcher.open(session, account.clone());
         self.nodes[node].sessions.insert(
@@ -259,13 +262,11 @@ impl World {
 
     pub(crate) fn session_event(&mut self, node: NodeIndex, session: SessionId, event: session::Event) {
         let now = self.moment();
-        let is_journaled = self.nodes[node].is_journaled;
         let Some(held) = self.nodes[node].sessions.get_mut(&session) else {
             return;
         };
         let member = held.member;
         let mut effects = Vec::new();
-        held.machine.set_journaled(is_journaled);
         held.machine.handle(now, event, &mut effects);
         for effect in effects {
             self.session_effect(node, session, member, effect);

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tim_core::engine::{self, Effect, Input, PeerMessage, Shard};
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{DatabaseName, NodeName, SessionId};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_core::time::Moment;
@@ -77,17 +76,12 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Starts one node for each of the sorted names, with the view of the same index.
-    pub(super) fn new(
-        config: &engine::Config,
-        level: FeatureLevel,
-        names: Vec<NodeName>,
-        views: &[Arc<View>],
-    ) -> Self {
+    pub(super) fn new(config: &engine::Config, names: Vec<NodeName>, views: &[Arc<View>]) -> Self {
         let database = (DatabaseName::new("d0").unwrap(), HomePlacement::PerConversation);
         let map = Arc::new(PartitionMap::even(&[database]).unwrap());
         let nodes = names.iter().zip(views).map(|(name, view)| Node {
             shard: Shard::all(1, config, name, view, &map, Moment(0), 0).remove(0),
-            tasks: VecDeque::from([Task::Input(Input::Level(level))]),
+            tasks: VecDeque::new(),
             busy_until: 0,
             wakes_at: None,
         });

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tim_core::engine::{self, Input};
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, DeviceClass, Generation, NodeName, SessionId};
 use tim_core::placement;
 use tim_core::presence::{Lookup, Registration, SessionEntry};
@@ -45,7 +44,6 @@ pub struct Scenario {
     pub doubles: bool,
     /// Whether all nodes run five times slower for 30 s.
     pub slows: bool,
-    pub level: FeatureLevel,
 }
 
 impl Scenario {
@@ -56,7 +54,6 @@ impl Scenario {
         slowdown: 10,
         doubles: true,
         slows: true,
-        level: FeatureLevel::SUPPORTED,
     };
     /// Fewer and slower nodes, whose repair takes about as long.
     pub const SMALL: Self = Self {
@@ -111,12 +108,7 @@ impl World {
         let mut config = engine::Config::default();
         config.presence.mutations = options.core_mutations();
         Self {
-            cluster: Cluster::new(
-                &config,
-                scenario.level,
-                names.clone(),
-                &Vec::from_iter(first_views),
-            ),
+            cluster: Cluster::new(&config, names.clone(), &Vec::from_iter(first_views)),
             random: ChaCha8Rng::seed_from_u64(options.seed),
             sessions: Vec::new(),
             report: Report::default(),

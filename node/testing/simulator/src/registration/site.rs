@@ -35,7 +35,7 @@ pub(super) struct Attempt {
 #[derive(Default)]
 pub(super) struct Site {
     pub(super) life: Life,
-    /// Until then it knows only the registrar, as version 0.5.0 does.
+    /// Until then it knows only the registrar, and takes no part in votes.
     pub(super) upgraded_at: u64,
     /// Until then it sends no owed accounts.
     pub(super) stalled_until: u64,

@@ -281,9 +281,5 @@ pub(crate) fn view(names: &[NodeName]) -> Arc<View> {
         zone: name.to_string(),
         boot_generation: Generation(1),
     });
-    Arc::new(
-        View::new(nodes.collect())
-            .with_grouped_homes(true)
-            .with_weighted_homes(true),
-    )
+    Arc::new(View::new(nodes.collect()))
 }

@@ -7,7 +7,6 @@ use rand::Rng;
 use tim_core::cycle::Cycle;
 use tim_core::dispatch::{Dispatcher, Posts, TICK_MS};
 use tim_core::engine::{self, Effect, Input, Shard};
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{ConversationId, DatabaseName, DeviceClass, Generation, SessionId};
 use tim_core::journal::{CacheVersion, Index, Kind, Reader, Update};
 use tim_core::placement;
@@ -49,7 +48,6 @@ pub(super) struct Node {
 
 impl Cluster {
     pub(super) fn new_node(&mut self, node: usize) -> Node {
-        self.post(0, node, Input::Level(FeatureLevel::SUPPORTED));
         let config = engine::Config::default();
         let now = Moment(self.now);
         let seed = self.random.random();
@@ -89,8 +87,7 @@ impl Cluster {
             offline_wait_ms: 0,
             ..session::Config::default()
         };
-        let mut machine = Session::new(config, account.clone(), Moment(self.now), 0);
-        machine.set_journaled(true);
+        let machine = Session::new(config, account.clone(), Moment(self.now), 0);
         let held = &mut self.nodes[node];
         held.sessions
             .insert(session, (machine, held.index.cache_version(&self.map, 0)));

@@ -2,7 +2,6 @@
 
 #![allow(clippy::print_stdout, reason = "the counts are for the manual")]
 
-use tim_core::feature::FeatureLevel;
 use tim_simulator::overload::{Report, Scenario, run};
 use tim_simulator::{Mutation, Options};
 
@@ -36,22 +35,17 @@ fn eager_retry_is_found() {
 
 #[test]
 fn settled_traffic_does_not_grow_with_the_sessions() {
-    let bytes = |sessions, level| {
+    let bytes = |sessions| {
         let scenario = Scenario {
             nodes: 3,
             sessions,
             doubles: false,
             slows: false,
-            level,
             ..Scenario::SMALL
         };
         settles(1, scenario).idle_bytes
     };
-    assert_eq!(
-        bytes(1_500, FeatureLevel::SUPPORTED),
-        bytes(150, FeatureLevel::SUPPORTED)
-    );
-    assert!(bytes(1_500, FeatureLevel(5)) > 5 * bytes(150, FeatureLevel(5)));
+    assert_eq!(bytes(1_500), bytes(150));
 }
 
 #[test]
@@ -70,18 +64,4 @@ fn full_sixteen_busy_nodes_double_and_slow_down() {
         }
     }
     assert_eager_retry_is_found(Scenario::LARGE);
-}
-
-#[test]
-#[ignore = "slow"]
-fn full_sixteen_busy_nodes_double_without_digests() {
-    let level = FeatureLevel(5);
-    settles(
-        1,
-        Scenario {
-            level,
-            slows: false,
-            ..Scenario::LARGE
-        },
-    );
 }

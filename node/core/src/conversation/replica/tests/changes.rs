@@ -322,9 +322,9 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
     #[test]
-    fn key_epochs_converge_and_identify_the_members(steps in steps(), is_at_level_2: bool) {
+    fn key_epochs_converge_and_identify_the_members(steps in steps()) {
         let mut seen = Vec::new();
-        let first = Site { is_at_level_2, ..encrypted_room() };
+        let first = encrypted_room();
         let sites = run(&first, steps, member_request, |before, _| seen.push(before.clone()));
         prop_assert!(sites.iter().all(|site| site.state.key_epoch == sites[0].state.key_epoch));
         let mut members = BTreeMap::new();
@@ -337,22 +337,17 @@ proptest! {
 }
 
 #[test]
-fn outsider_changes_the_key_epoch_only_below_level_3() {
+fn outsider_does_not_change_the_key_epoch() {
     use RoomOperation::{Block, Join, Leave, Refuse};
-    for is_at_level_2 in [false, true] {
-        let mut east = Site {
-            is_at_level_2,
-            ..encrypted_room()
-        };
-        let mut west = east.numbered(2);
-        for (operation, number) in [Join, Leave, Join, Refuse, Block, Block].into_iter().zip(10..) {
-            let before = east.state.key_epoch;
-            let sender = if operation == Refuse { "a" } else { "c" };
-            east.submit(submission(number, sender, "c", Operation::Room(operation)));
-            west.commit(east.events());
-            assert_eq!(east.state.key_epoch != before, is_at_level_2, "{operation:?}");
-            assert_eq!(west.state.key_epoch, east.state.key_epoch);
-        }
+    let mut east = encrypted_room();
+    let mut west = east.numbered(2);
+    for (operation, number) in [Join, Leave, Join, Refuse, Block, Block].into_iter().zip(10..) {
+        let before = east.state.key_epoch;
+        let sender = if operation == Refuse { "a" } else { "c" };
+        east.submit(submission(number, sender, "c", Operation::Room(operation)));
+        west.commit(east.events());
+        assert_eq!(east.state.key_epoch, before, "{operation:?}");
+        assert_eq!(west.state.key_epoch, east.state.key_epoch);
     }
 }
 
