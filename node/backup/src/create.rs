@@ -5,7 +5,6 @@
 //! full, a resumed and an incremental backup. `docs/design/backups.md` has the reasons.
 
 mod files;
-mod format_1;
 mod reuse;
 mod rows;
 mod run;
@@ -18,7 +17,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tim_backup_format::{Manifest, RunId};
 use tim_catalogue::{Report, storage};
-use tim_core::feature::FeatureLevel;
 use tim_store::Store;
 use tim_telemetry::{Kind, Span, attribute, counter, names};
 use tokio::time::timeout;
@@ -37,8 +35,6 @@ pub struct Tuning {
     pub copy_time_max: Duration,
     /// A backup holds no row that was deleted or changed this long before its point in time.
     pub removed_age_max: Duration,
-    /// Below this level, a cluster can return to a release that reads only format 1.
-    pub format_2_level: FeatureLevel,
 }
 
 impl Default for Tuning {
@@ -48,7 +44,6 @@ impl Default for Tuning {
             checkpoint_interval: Duration::from_secs(30),
             copy_time_max: Duration::from_secs(120),
             removed_age_max: Duration::from_secs(7 * 24 * 60 * 60),
-            format_2_level: FeatureLevel(5),
         }
     }
 }

@@ -4,6 +4,8 @@
 
 #[path = "backups/aws.rs"]
 mod aws;
+#[path = "backups/format_1.rs"]
+mod format_1;
 #[path = "backups/model.rs"]
 mod model;
 #[path = "backups/revoked.rs"]
@@ -18,11 +20,9 @@ use tim_backup::{
     Cluster, Jobs, Loss, Manifest, Place, Progress, Status, Target, check_whole, create, list, restore,
     verify,
 };
-use tim_backup_format::Cipher;
 use tim_blobs::Blobs;
 use tim_catalogue::Report;
 use tim_config::{Attachments, Backup, S3, S3Checksum};
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, MessageKey};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_store::attachment::{self, Attachment, AttachmentState, Quota, object_name};
@@ -79,7 +79,6 @@ impl Site {
                 data_center: Arc::new(|_: &[String]| Ok(None)),
                 tuning: tim_backup::Tuning {
                     checkpoint_interval: Duration::MAX,
-                    format_2_level: FeatureLevel::BASE,
                     ..Default::default()
                 },
             },
@@ -371,8 +370,8 @@ async fn attachment_deleted_after_the_snapshot_is_left_out() {
 }
 
 #[tokio::test]
-async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() {
-    let mut source = Site::new("old", 1);
+async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_format_1() {
+    let source = Site::new("old", 1);
     let store = source.fill(&[300_000, 100, 100, 300_000]).await;
     let file = |index: u8| {
         source
@@ -409,18 +408,8 @@ async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_0_3_0() 
         Ok(Some(manifest.clone()))
     );
 
-    source.cluster.tuning.format_2_level = FeatureLevel::SUPPORTED;
     std::fs::remove_dir_all(&directory).unwrap();
-    let released = Manifest {
-        loss: None,
-        ..source.back_up(&store, &place).await.unwrap()
-    };
-    let cipher = Cipher::new(&backup::key(&store, 1, &released.id).unwrap()).unwrap();
-    std::fs::write(
-        directory.join("manifest.jsonl"),
-        released.encode(&cipher).unwrap(),
-    )
-    .unwrap();
+    let released = format_1::back_up(&source, &store, &directory).await;
     assert_eq!(verify(&place, None).await, Ok(released));
     assert_eq!(verify(&place, Some(&store)).await.unwrap().loss, Some(loss));
 }

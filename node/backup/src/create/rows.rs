@@ -80,8 +80,6 @@ impl Run<'_> {
             gauge(&names::BACKUP_WRITE_PAUSE).record(snapshot.write_pause.as_secs_f64(), &[]);
             is_last &= self.pool.generation == settings.newest_key;
             self.describe(&settings, snapshot.write_pause);
-            // In key order, a further pass would take as long as the first.
-            is_last |= self.needs_format_1();
             // A data centre that could not be restored is refused now, not when the backup is needed.
             (self.cluster.data_center)(&self.described.data_center)?;
             let pass = Pass {
@@ -120,7 +118,6 @@ impl Pass<'_> {
             Some(witness) => self.run.catalogue.lock().await.witnesses.insert(name, witness),
             None => self.run.catalogue.lock().await.witnesses.remove(&name),
         };
-        view.is_in_key_order = self.run.needs_format_1();
         let chunks = view
             .chunks(self.run.cluster.tuning.chunk_bytes)
             .await
@@ -271,11 +268,7 @@ impl Pass<'_> {
     async fn plan(&self, stored: Option<Chunk>, current: Vec<u64>) -> Result<Update, Report> {
         let point_ms = self.run.described.point_unix_ms;
         let age_max = self.run.cluster.tuning.removed_age_max;
-        // A second layer would put rows out of key order.
-        let is_usable = |stored: &Chunk| {
-            !self.run.needs_format_1() || (stored.layers.len() == 1 && stored.holds(&current))
-        };
-        let Some(stored) = stored.filter(is_usable) else {
+        let Some(stored) = stored else {
             return Ok(Update::rewrite(&current, point_ms));
         };
         if stored.holds(&current) {

@@ -214,7 +214,6 @@ impl<'a> Run<'a> {
             loss: Some(loss),
             ..self.save_catalogue().await?
         };
-        let manifest = self.convert_for_rollback(manifest).await?;
         let cipher = cipher(&self.pool.store, self.pool.generation, &manifest.id)?;
         self.place.publish(&manifest, &cipher).await?;
         Ok(manifest)

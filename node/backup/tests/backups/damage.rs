@@ -1,7 +1,7 @@
 //! Damage to arbitrary objects costs only their data, and later backups do not inherit it.
 
 use super::{World, chunks_of, row_key, run, sql, stored_files};
-use crate::{LARGE, Site, code, ended, files, place};
+use crate::{LARGE, Site, code, ended, files, format_1, place};
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,6 @@ use tim_backup::{Jobs, Manifest, Place, Progress, Skip, Verification, create, li
 use tim_backup_format::{Catalogue, Cipher, Encoded as _, Files, Object};
 use tim_catalogue::Report;
 use tim_config::Backup;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::MessageKey;
 use tim_store::attachment::object_name;
 use tim_store::{Store, backup};
@@ -311,14 +310,11 @@ fn backup_reuses_no_object_beyond_the_age_limit() {
 
 #[tokio::test]
 async fn damaged_segment_of_format_1_costs_only_its_records() {
-    let mut source = Site::new("old", 1);
-    source.cluster.tuning.format_2_level = FeatureLevel::SUPPORTED;
+    let source = Site::new("old", 1);
     let directory = source.directory.path().join("backup");
     let place = place(&directory);
-    let manifest = source
-        .back_up(&source.fill(&[100, LARGE, 50]).await, &place)
-        .await
-        .unwrap();
+    let store = source.fill(&[100, LARGE, 50]).await;
+    let manifest = format_1::back_up(&source, &store, &directory).await;
     let [_, _, middle, last]: [PathBuf; 4] = files(&directory).try_into().unwrap();
     flip(&middle);
     let target = Site::new("new", 1);

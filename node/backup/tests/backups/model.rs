@@ -14,9 +14,8 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 use tim_backup::{Jobs, Manifest, Place, Progress, Status, Tuning, create, verify};
-use tim_backup_format::{Cell, Cipher, Object, Record};
+use tim_backup_format::Object;
 use tim_config::Backup;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, MessageKey};
 use tim_core::placement::SLOT_COUNT;
 use tim_store::attachment::{self, object_name};
@@ -337,7 +336,6 @@ fn chunks_of(chunk_bytes: u64) -> Tuning {
         chunk_bytes,
         checkpoint_interval: Duration::MAX,
         copy_time_max: Duration::MAX,
-        format_2_level: FeatureLevel::BASE,
         ..Tuning::default()
     }
 }
@@ -633,57 +631,6 @@ fn aborted_backup_keeps_its_files_if_the_next_one_can_continue_from_them() {
         assert_eq!(copied, if is_incremental { 0 } else { 10 });
         world.get().check("next", None);
     }
-}
-
-/// Release 0.5.0 fails a restore unless the rows are in key order.
-fn resumed_backup_has_format_1_in_key_order(server: Option<&Server>) {
-    let world = Shared::new(9, 2, server);
-    let tuning = Tuning {
-        chunk_bytes: 8_192,
-        checkpoint_interval: Duration::ZERO,
-        ..Tuning::default()
-    };
-    world.get().is_incremental = false;
-    world.get().change(300, 0, 0);
-    world.get().change_files(2, 0);
-    world.back_up("held", tuning, |progress| progress.rows.load(Relaxed) > 250);
-    world.get().change(9, 9, 9);
-    let (manifest, _) = world.complete("held", tuning);
-    assert_eq!((manifest.format, manifest.schema), (1, 13));
-    let world = world.get();
-    world.check("held", server);
-    let [_, segment]: [PathBuf; 2] = files(&world.config().directory).try_into().unwrap();
-    let key = backup::key(&Store::new(world.site.config()), 1, &manifest.id).unwrap();
-    let plain = Cipher::new(&key)
-        .unwrap()
-        .decrypt(0, std::fs::read(segment).unwrap())
-        .unwrap();
-    let mut rest = &plain[..];
-    let mut slots = Vec::new();
-    while let Ok((record, after)) = Record::decode(rest) {
-        rest = after;
-        let Record::Rows { table, rows } = record else {
-            continue;
-        };
-        for row in rows {
-            let Cell::Number(slot) = row[0] else {
-                panic!("{row:?}")
-            };
-            slots.push((table, slot));
-        }
-    }
-    assert!(slots.len() > 300 && slots.is_sorted(), "{slots:?}");
-}
-
-#[test]
-fn cluster_that_can_roll_back_writes_format_1() {
-    resumed_backup_has_format_1_in_key_order(None);
-}
-
-#[test]
-#[ignore = "needs a database server"]
-fn cluster_that_can_roll_back_writes_format_1_on_postgres() {
-    resumed_backup_has_format_1_in_key_order(Some(&Server::start(Kind::Postgres).unwrap()));
 }
 
 #[test]

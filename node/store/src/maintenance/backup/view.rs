@@ -66,8 +66,6 @@ pub struct View {
     pub(super) salt: u64,
     /// Whether a table has several chunks of pages.
     is_large: bool,
-    /// Makes every chunk a range of keys, which is much slower on PostgreSQL.
-    pub is_in_key_order: bool,
     ahead: ReadAhead,
     kept_alive: Instant,
 }
@@ -88,7 +86,6 @@ impl View {
             ranges,
             salt,
             is_large: false,
-            is_in_key_order: false,
             ahead: ReadAhead::default(),
             kept_alive: Instant::now(),
         }
@@ -104,10 +101,7 @@ impl View {
     /// row once.
     #[tim_macros::boxed]
     pub async fn chunks(&mut self, chunk_bytes: u64) -> Result<Vec<ChunkId>, StoreError> {
-        let mut heaps = self.heap_sizes().await?;
-        if self.is_in_key_order {
-            heaps.clear();
-        }
+        let heaps = self.heap_sizes().await?;
         let step = Pages::per_chunk(chunk_bytes);
         let mut chunks = Vec::new();
         for table in MOVING {
