@@ -9,7 +9,7 @@ use tim_core::push;
 
 use crate::sql::entity::{ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::sql::error::StoreError;
-use crate::sql::fence::Access;
+use crate::sql::fence::{Access, FenceState};
 use crate::sql::param::{param, params};
 use crate::sql::rows::{MAX_PIECE_ROWS, after};
 use crate::sql::schema::{Column, Table};
@@ -140,7 +140,7 @@ pub async fn find(database: &Database, position: &Position, now_ms: i64) -> Resu
     database
         .transact(Access::Read, async |transaction| {
             let mut fences = transaction.all_fences().await?;
-            fences.retain(|fence| transaction.allows_deletions(fence));
+            fences.retain(|fence| fence.state == FenceState::Open);
             let Some(rule) = RULES.get(position.rule).filter(|_| !fences.is_empty()) else {
                 return Ok(Page::default());
             };

@@ -4,7 +4,6 @@
 //! transaction per block then writes it and deletes its rows. A range that is being copied is left to a later
 //! scan.
 
-use tim_core::feature::Feature;
 use tim_core::id::{Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
@@ -87,7 +86,7 @@ result_columns! {
 /// Returns whether this node may write blocks. With several data centres it does not, because a joining one
 /// copies a conversation in several transactions.
 fn may_pack(database: &Database) -> bool {
-    database.features().enables(Feature::PackedHistory) && database.topology().is_none()
+    database.topology().is_none()
 }
 
 /// Reads the page of the served conversations that follows `behind`.

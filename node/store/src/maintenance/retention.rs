@@ -21,7 +21,6 @@ mod count;
 mod sql;
 
 use tim_core::conversation::EntryKind;
-use tim_core::feature::Feature;
 use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::Address;
@@ -261,11 +260,8 @@ async fn candidates(
         now_ns,
         ..TrimmedPage::default()
     };
-    let expires_signed = transaction.database.features().enables(Feature::FederatedStorage);
     for row in &rows {
-        if let Some(mut candidate) = candidate(row, retention, now_ns)
-            && (expires_signed || !candidate.is_signed)
-        {
+        if let Some(mut candidate) = candidate(row, retention, now_ns) {
             candidate.addresses = waiting_addresses(transaction, &candidate).await;
             page.addresses.extend(candidate.addresses.into_iter().flatten());
             page.candidates.push(candidate);

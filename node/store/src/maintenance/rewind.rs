@@ -7,7 +7,6 @@ mod writers;
 
 use std::sync::atomic::Ordering;
 
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DatabaseName, Epoch, Slot};
 use tim_core::rewind::continuity::{Claims, Continuity};
 use tim_core::rewind::{COPIED, HighWaterMark, Known, Rewind, Server, Timeline};
@@ -331,8 +330,7 @@ async fn replace_timeline(
     let epoch = before.mark.epoch();
     if after.mark.epoch() != epoch {
         let is_involved = |name: &DatabaseName| after.ledger.involves_after(name, epoch);
-        let ends_all = is_involved(transaction.database.name())
-            || !transaction.database.features().enables(Feature::RewindRecords);
+        let ends_all = is_involved(transaction.database.name());
         let mut fences = transaction.all_fences().await?;
         fences.retain(|fence| {
             ends_all

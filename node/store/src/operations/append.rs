@@ -21,7 +21,6 @@ use tim_core::conversation::{
     BatchResult, ConversationBatch, ConversationOutcome, Decision, FenceRefusal, Found, KnownEntry,
     Operation, Replication, RoomMember, Submission, decide,
 };
-use tim_core::feature::Feature;
 use tim_core::id::{ContentHash, ConversationId, DataCenterNumber, Slot};
 use tim_core::placement;
 use tim_federation::Logged;
@@ -414,10 +413,8 @@ impl Locked<'_> {
             known: at(&loaded.known, place),
             targets: &erasable,
             members: self.members,
-            reports_unchanged: database.features().enables(Feature::UnchangedRequests),
             replication: own.map(|data_center| Replication {
                 data_center,
-                level: database.features().level(),
                 now_ns: now.event_ns,
                 events: at(&loaded.events, place),
             }),

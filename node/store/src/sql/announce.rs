@@ -7,9 +7,6 @@ pub struct Announce {
     /// Changes to rooms.
     pub rooms: bool,
     pub reports: bool,
-    /// Whether the event holds the message's body, below the feature level at which consumers read it from
-    /// the log.
-    pub content: bool,
     pub changes: MessageChanges,
     /// Whether events go to the router's queue instead of the cluster's webhook.
     pub is_routed: bool,

@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
-use tim_core::feature::Feature;
 use tim_core::journal::{Query, Row};
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{Position, Receipt, Receipts};
@@ -80,10 +79,10 @@ impl Seen {
 }
 
 impl Database {
-    /// Returns whether this store is a node's, and all nodes take part in the proof.
+    /// Returns whether this store is a node's, and so takes part in the proof.
     #[must_use]
     pub fn keeps_receipts(&self) -> bool {
-        self.inner.shared.timelines.writer.get().is_some() && self.features().enables(Feature::Continuity)
+        self.inner.shared.timelines.writer.get().is_some()
     }
 
     fn is_in_doubt(&self) -> bool {

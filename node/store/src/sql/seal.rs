@@ -13,7 +13,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use aws_lc_rs::{aead, hkdf};
-use tim_core::feature::{Feature, FeatureLevel};
+use tim_core::feature::FeatureLevel;
 use zeroize::Zeroizing;
 
 use crate::sql::keys::{BadStorageKeys, KeyTag, MAX_STORAGE_KEYS, RowKey, StorageKey, derive};
@@ -81,7 +81,8 @@ impl Place<'_> {
 }
 
 fn additional_data(mut place: Vec<u8>, level: FeatureLevel) -> aead::Aad<Vec<u8>> {
-    if level.enables(Feature::VersionedRows) {
+    // Values of level 1 were encrypted without their level.
+    if level > FeatureLevel(1) {
         place.push(level.0);
     }
     aead::Aad::from(place)

@@ -2,7 +2,6 @@
 //! stays in its database. Losing it only makes the job repeat work.
 
 use tim_catalogue::Report;
-use tim_core::feature::Feature;
 use tim_core::id::Slot;
 
 use crate::sql::decode::result_columns;
@@ -92,17 +91,13 @@ pub async fn find(database: &Database, job: [u8; 16]) -> Result<Option<JobRecord
         .await
 }
 
-/// Replaces a job's record. Does nothing while an older node could finish the job and leave the record
-/// behind.
+/// Replaces a job's record.
 pub async fn save(
     database: &Database,
     job: [u8; 16],
     record: &JobRecord,
     now_ms: i64,
 ) -> Result<(), StoreError> {
-    if !database.features().enables(Feature::Jobs) {
-        return Ok(());
-    }
     let row = "INTO tim_job (job, position, due_ms, skipped, saved_ms) VALUES (?, ?, ?, ?, ?)";
     let text = &match database.engine() {
         Engine::Sqlite | Engine::MySql => format!("REPLACE {row}"),

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use sea_orm::{QueryResult, Value};
-use tim_core::feature::Feature;
 use tim_core::journal::{Queue, Update};
 use tokio::time::Instant;
 
@@ -109,8 +108,7 @@ pub(crate) async fn next_rows<T: Send + 'static>(
     position: Option<&PollPosition>,
     decode: &(impl Fn(&QueryResult) -> Result<T, StoreError> + Sync),
 ) -> Result<Vec<T>, StoreError> {
-    // Older nodes do not report their rows in the journal.
-    if let Some(position) = position.filter(|_| database.features().enables(Feature::Jobs)) {
+    if let Some(position) = position {
         read_arrivals(database, poll, position, JOURNAL_INTERVAL).await;
         for _ in 0..ATTEMPTS {
             let (from, rows) = query_queue(database, poll, position, decode).await?;

@@ -3,7 +3,6 @@
 //!
 //! A row lies in its subject's slot, and changes in the same transaction. A room's tenant is that of its
 //! founder, whose row may be in another database, so the room is *pending* until a node has looked that up.
-//! Rows are written at every feature level, so that a scan which starts at level 4 misses nothing.
 
 mod backfill;
 pub mod names;

@@ -1,7 +1,6 @@
 //! An account's named devices: one encrypted row in its list, so it moves and is deleted with the list.
 
 use tim_core::device::DeviceList;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
@@ -114,12 +113,8 @@ pub(crate) async fn write(
     version: i64,
 ) -> Result<(), StoreError> {
     let [owner, key] = row_keys(&transaction.database, account);
-    // The level rises in one data centre after the other, and a credential from one that is ahead must not be
-    // lost.
-    let features = transaction.database.features();
-    let is_enabled = features.enables(Feature::Credentials);
     let keys = [&owner, &key];
-    let sealed = if !list.origins.is_empty() && features.enables(Feature::DerivedAccess) {
+    let sealed = if !list.origins.is_empty() {
         let older = (list, &list.credentials, &list.sign_ons, Some(account));
         transaction
             .database
@@ -127,7 +122,7 @@ pub(crate) async fn write(
     } else if !list.sign_ons.is_empty() {
         let fields = (list, &list.credentials, &list.sign_ons, Some(account));
         transaction.database.encrypt(place(&keys), &fields)?
-    } else if list.credentials.has_issued() || (is_enabled && !list.credentials.is_empty()) {
+    } else if !list.credentials.is_empty() {
         transaction
             .database
             .encrypt(place(&keys), &(list, &list.credentials))?

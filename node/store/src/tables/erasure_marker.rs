@@ -2,7 +2,7 @@
 //! notice announces that.
 //!
 //! It is a row of `tim_trimmed` in the conversation's slot, under a key of its own. Repartitions, backups and
-//! joins copy that table by slot, so they keep the marker, also on nodes of 0.3.0.
+//! joins copy that table by slot, so they keep the marker.
 
 use tim_core::id::{AccountId, ConversationId, Seq, Slot};
 use tim_core::placement;

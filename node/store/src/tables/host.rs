@@ -9,7 +9,6 @@ mod hosting;
 pub use hosting::{Confirmation, Epochs, Guest, Hosting, HostingState, Owner, Standby, StandbyState};
 
 use serde::{Deserialize, Serialize};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 use tim_federation::{Address, HostRecord, Signed};
@@ -115,7 +114,7 @@ enum Contents {
     Address(Vec<u8>, Option<(AccountId, HostingState)>),
     /// A released claim keeps its row, so that a repartition sees a higher version.
     Owner(Option<Claim>),
-    /// A guest, or an address with a standby. Needs `Feature::Partners`.
+    /// A guest, or an address with a standby.
     Partnered(Vec<u8>, Box<Hosting>),
 }
 
@@ -386,12 +385,9 @@ async fn write_host_row(
 ) -> Result<(), StoreError> {
     let database = &transaction.database;
     let key = database.keys().account(id);
-    let adds_fields = database.features().enables(Feature::DerivedAccess);
     let sealed = match (contents.guest(), contents.standby()) {
-        (Some(guest), _) if adds_fields => {
-            database.encrypt(place(&[&key]), &(contents, guest.confirmation))?
-        }
-        (_, Some(standby)) if adds_fields => database.encrypt(place(&[&key]), &(contents, standby.epochs))?,
+        (Some(guest), _) => database.encrypt(place(&[&key]), &(contents, guest.confirmation))?,
+        (_, Some(standby)) => database.encrypt(place(&[&key]), &(contents, standby.epochs))?,
         _ => database.encrypt(place(&[&key]), contents)?,
     };
     let row = entity::Host {

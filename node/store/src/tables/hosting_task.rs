@@ -182,7 +182,6 @@ fn task_row(
     is_waiting: bool,
     version: i64,
 ) -> Result<entity::HostingTask, StoreError> {
-    // An older node drops the last field when it retries the task, which only changes the status.
     let fields = (task, since_ms, is_waiting);
     Ok(entity::HostingTask {
         slot: RowSlot(slot),

@@ -11,7 +11,6 @@ use bytes::Bytes;
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
 
@@ -89,12 +88,9 @@ impl Announce {
     }
 
     fn of(self, conversation: &ConversationId, stored: &Stored<'_>) -> Option<EventBody> {
+        // A copy of the body would outlive the message's erasure, so consumers read it from the log.
         let entry = || Entry {
-            body: if self.content {
-                stored.entry.body.clone()
-            } else {
-                Default::default()
-            },
+            body: Bytes::new(),
             ..stored.entry.clone()
         };
         if let Some((change, target)) = MessageChange::of(stored.submission.operation) {
@@ -181,7 +177,7 @@ pub enum EventBody {
         /// The account that changed it.
         by: AccountId,
     },
-    /// A message was edited, reacted to or erased. Needs [`Feature::Messenger`].
+    /// A message was edited, reacted to or erased.
     MessageChanged {
         change: MessageChange,
         /// The message.
@@ -194,7 +190,7 @@ pub enum EventBody {
         #[serde(with = "StoredEntry")]
         entry: Entry,
     },
-    /// A user filed a report. It holds no text, which would outlive the report. Needs [`Feature::Reports`].
+    /// A user filed a report. It holds no text, which would outlive the report.
     Reported {
         id: String,
         kind: String,
@@ -316,12 +312,7 @@ pub(crate) fn event_of(
     conversation: &ConversationId,
     stored: &Stored<'_>,
 ) -> Result<Option<entity::Outbox>, StoreError> {
-    let mut announce = database.inner.shared.announce;
-    if !database.features().enables(Feature::Messenger) {
-        announce.changes = MessageChanges::default();
-    }
-    // A copy would outlive the message's erasure. Only older nodes need one.
-    announce.content &= !database.features().enables(Feature::WebhookReferences);
+    let announce = database.inner.shared.announce;
     let Some(happened) = announce.of(conversation, stored) else {
         return Ok(None);
     };

@@ -34,8 +34,7 @@ pub struct Peer {
     pub record: Option<Signed<ClusterRecord>>,
     /// Whether it hosts a contact of a local address, and therefore has a quota of its own.
     pub is_known: bool,
-    /// The newest certificate of its signing key, which pins its root key. Set it only from feature level 3
-    /// on.
+    /// The newest certificate of its signing key, which pins its root key.
     pub key: Option<KeyCertificate>,
 }
 
@@ -164,7 +163,7 @@ pub async fn count_guests(
 }
 
 /// Adds an address to a partner's guests, unless it has `limit` others. Returns whether the address is among
-/// them. Safe to repeat. It needs `Feature::Partners`.
+/// them. Safe to repeat.
 pub async fn add_guest(
     database: &Database,
     epoch: Epoch,

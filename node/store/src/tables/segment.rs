@@ -10,7 +10,6 @@
 use std::collections::BTreeSet;
 
 use tim_core::conversation::ConversationState;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
@@ -61,9 +60,9 @@ impl Log {
         self.relations & SIGNED == 0 && (self.is_room() || self.relations & REPLICATED == 0)
     }
 
-    pub(crate) fn needs_indexing(&self, database: &Database) -> bool {
+    pub(crate) fn needs_indexing(&self) -> bool {
         let has_segment = self.indexed.unwrap_or(0) + SEGMENT <= self.head;
-        has_segment && self.has_index() && database.features().enables(Feature::Jobs)
+        has_segment && self.has_index()
     }
 }
 
@@ -101,7 +100,7 @@ pub async fn unindexed_logs(
             .await
     });
     let logs = logs.await?;
-    let unindexed = logs.iter().filter(|log| log.needs_indexing(database));
+    let unindexed = logs.iter().filter(|log| log.needs_indexing());
     let cursor = |log: &Log| KeyCursor(log.key);
     Ok((unindexed.map(cursor).collect(), logs.last().map(cursor)))
 }
@@ -114,7 +113,7 @@ pub async fn index(database: &Database, KeyCursor(key): KeyCursor) -> Result<boo
             transaction.take(&[key.0]).await?;
             let log = read_log(transaction, key).await?;
             let is_writable = transaction.writable_fence(key.0).is_some();
-            let Some(log) = log.filter(|log| is_writable && log.needs_indexing(database)) else {
+            let Some(log) = log.filter(|log| is_writable && log.needs_indexing()) else {
                 return Ok(false);
             };
             index_in(transaction, &log).await.map(|()| true)
@@ -123,9 +122,6 @@ pub async fn index(database: &Database, KeyCursor(key): KeyCursor) -> Result<boo
 }
 
 /// Returns the row for an account's reaction to the message at `seq`, if its segment is complete in `state`.
-///
-/// It does not wait for the feature level, because another node may already have seen that and begun to
-/// index.
 pub(crate) fn reaction_row(
     database: &Database,
     key: (Slot, RowKey),

@@ -10,7 +10,6 @@ use tim_core::border::registration::{Ballot, Reply, Request};
 use tim_core::border::sweep::Kind;
 use tim_core::conversation::SentMessages;
 use tim_core::device::{Constraints, DeviceList, Identity};
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, DataCenterNumber, DeviceClass, Slot};
 use tim_core::placement;
 use tim_store::owed::{self, OwedKind, OwedOrder, OwedQuery, Subject};
@@ -287,7 +286,6 @@ async fn vote_lasts_until_the_account_replaces_it(engine: Engine) {
     };
     let claim = AccountRecord::new(alice(), 1, "hash".to_owned(), Vec::new()).to_claim();
     for site in [&east, &west] {
-        site.store.features().raise(FeatureLevel::SUPPORTED);
         let prepare = |round| site.vote(Request::Prepare(ballot(round)));
         tokio::join!(prepare(3), prepare(1), prepare(2));
         let accept = |round| site.vote(Request::Accept(ballot(round), claim.clone()));

@@ -1,7 +1,6 @@
 //! The proof that a database has every acknowledged commit, and the journal's sequence after a logical copy.
 
 use futures::future::join_all;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::NodeName;
 use tim_core::journal::Reader;
 use tim_core::rewind::Cause;
@@ -25,7 +24,6 @@ const FAIL_OVER: &str = "UPDATE tim_timeline SET server = 'other'";
 async fn open(fresh: &Fresh, name: &str) -> (Store, Database) {
     fresh.node().await;
     let (store, database) = fresh.raw_node();
-    store.features().raise(FeatureLevel::SUPPORTED);
     rewind::write_as(&store, &NodeName::new(name).unwrap());
     migration::prepare(&database).await.unwrap();
     (store, database)

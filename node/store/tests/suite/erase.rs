@@ -30,7 +30,7 @@ on_every_engine!(
     only_active_blocks_are_found,
     domain_is_read_scanned_and_outlives_its_account,
     deletion_task_is_shared_between_nodes_and_begins_once,
-    rows_are_not_deleted_during_a_copy,
+    deletion_finishes_during_a_copy,
     older_database_gets_the_deletion_tables,
 );
 
@@ -435,7 +435,7 @@ async fn departures(database: &Database) -> Vec<(RoomEvent, AccountId)> {
 
 async fn room_passes_to_its_longest_standing_member(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = announcing(&fresh, false).await;
+    let database = announcing(&fresh).await;
     let alice = account("alice");
     let carol = account("carol");
     let room = room_of(&database, "alice", &["carol", "bob"]).await;
@@ -616,7 +616,7 @@ async fn deletion_task_is_shared_between_nodes_and_begins_once(engine: Engine) {
     }
 }
 
-async fn rows_are_not_deleted_during_a_copy(engine: Engine) {
+async fn deletion_finishes_during_a_copy(engine: Engine) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
     let database = store.database(&crate::support::database_name("d0")).unwrap();
@@ -636,7 +636,7 @@ async fn rows_are_not_deleted_during_a_copy(engine: Engine) {
         erase::finish_deletion(&database, EPOCH, &alice, DeletedId::Taken)
             .await
             .unwrap(),
-        Removal::Copying
+        Removal::Done
     );
     split.drain_all(&store).await;
     assert!(
@@ -645,16 +645,10 @@ async fn rows_are_not_deleted_during_a_copy(engine: Engine) {
     );
     split.finish(&store).await;
     let target = store.database(&crate::support::database_name("d1")).unwrap();
-    assert_eq!(deletion::list(&target).await.unwrap(), [deletion]);
+    assert_eq!(deletion::list(&target).await.unwrap(), []);
     let epoch = tim_core::id::Epoch(2);
     assert_eq!(account::find(&target, epoch, &alice).await.unwrap(), None);
-    let removed = erase::finish_deletion(&target, epoch, &alice, DeletedId::Taken)
-        .await
-        .unwrap();
-    assert_eq!(
-        (removed, deletion::list(&target).await.unwrap()),
-        (Removal::Done, vec![])
-    );
+    assert!(account::is_deleted(&target, epoch, &alice).await.unwrap());
 }
 
 async fn older_database_gets_the_deletion_tables(engine: Engine) {

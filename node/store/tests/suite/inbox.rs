@@ -6,7 +6,6 @@ use std::sync::Arc;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tim_core::conversation::{MemberStateChange, Operation, RoomOperation, Submission};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, DeviceClass, Epoch, Mid};
 use tim_core::inbox::Summary;
 use tim_store::{
@@ -325,7 +324,6 @@ async fn data_centers_show_the_same_list_after_a_cut(engine: Engine) {
     ] = &pairs;
     for site in [&east, &west] {
         reader.befriend(&site.database).await;
-        site.store.features().raise(Feature::Convergence.level());
     }
     let east = east.replicating(&[2]);
     let west = west.replicating(&[1]);
@@ -427,9 +425,6 @@ async fn concurrent_messages_are_unread_until_the_reader_has_them(engine: Engine
         pair.befriend(&west.database).await;
     }
     let sites = [east.replicating(&[2]), west.replicating(&[1])];
-    for site in &sites {
-        site.store.features().raise(Feature::Convergence.level());
-    }
     for (seed, pair) in (0..).zip(&pairs) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut known = [Known::default(), Known::default()];

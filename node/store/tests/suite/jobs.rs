@@ -4,7 +4,6 @@ use bytes::Bytes;
 use tim_core::conversation::{
     EntryKind, Operation, RoomBody as _, RoomMute, RoomOperation, SentMessages, Submission,
 };
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{ConversationId, DeviceClass, Mid, Seq};
 use tim_core::push::Provider;
 use tim_store::attachment::{self, Carrier};
@@ -144,7 +143,7 @@ async fn erasure_reads_only_the_segments_that_name_the_account(engine: Engine) {
     let mut costs = Vec::new();
     for segments in [1, 10] {
         let fresh = Fresh::new(engine).await;
-        let database = &fresh.node_at(5).await;
+        let database = &fresh.node().await;
         let mut room = Room::named("room");
         room.ask(database, "alice", "alice", RoomOperation::Create)
             .await
@@ -214,7 +213,7 @@ async fn erasure_skips_the_monologue_of_a_direct_peer(engine: Engine) {
     let mut costs = Vec::new();
     for segments in [1, 10] {
         let fresh = Fresh::new(engine).await;
-        let database = &fresh.node_at(5).await;
+        let database = &fresh.node().await;
         let pair = Pair::new("alice", "bob");
         let append = async |submissions: Vec<Submission>| {
             let version = state_of(database, &pair).await.version.0;
@@ -252,7 +251,6 @@ async fn erasure_finds_an_account_that_only_events_name(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let site = Site::open(&fresh, 1).await.replicating(&[2]);
     let room = Room::named("room");
-    site.store.features().raise(FeatureLevel(5));
     site.send(by_alice(&room, "alice", RoomOperation::Create, room.creation()))
         .await;
     let mute = RoomMute { until_ms: i64::MAX }.to_body();
@@ -307,7 +305,7 @@ async fn retention_shares_its_statements_between_conversations(engine: Engine) {
     // SQLite and MySQL split a long insert into powers of two.
     for count in [6, 64] {
         let fresh = Fresh::new(engine).await;
-        let database = &fresh.node_at(5).await;
+        let database = &fresh.node().await;
         chats(database, count).await;
         let trim = async {
             let page = retention::trim_page(database, &newest(1), None, 2 * NOW_NS)
@@ -323,7 +321,7 @@ async fn retention_shares_its_statements_between_conversations(engine: Engine) {
 
 async fn messages_of_files_are_looked_up_together(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = &fresh.node_at(5).await;
+    let database = &fresh.node().await;
     let mut wanted = Vec::from_iter(
         chats(database, 40)
             .await
@@ -381,18 +379,13 @@ async fn record_is_kept_until_its_job_finishes(engine: Engine) {
         due_ms: 5,
         skipped: byte.into(),
     };
-    for level in [4, 5] {
-        let database = fresh.node_at(level).await;
-        for byte in [1, 2] {
-            job::save(&database, job, &record(byte), 0).await.unwrap();
-        }
-        assert_eq!(
-            job::find(&database, job).await.unwrap(),
-            (level == 5).then(|| record(2))
-        );
-        job::finish(&database, job, 0).await.unwrap();
-        assert_eq!(job::find(&database, job).await.unwrap(), None);
+    let database = fresh.node().await;
+    for byte in [1, 2] {
+        job::save(&database, job, &record(byte), 0).await.unwrap();
     }
+    assert_eq!(job::find(&database, job).await.unwrap(), Some(record(2)));
+    job::finish(&database, job, 0).await.unwrap();
+    assert_eq!(job::find(&database, job).await.unwrap(), None);
 }
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -408,8 +401,8 @@ async fn send_at(database: &Database, now_ns: i64) {
 
 async fn late_event_is_never_overtaken(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let writer = announcing(&fresh, false).await;
-    let reader = fresh.node_at(5).await;
+    let writer = announcing(&fresh).await;
+    let reader = fresh.node().await;
     let position = PollPosition::default();
     for hours in [[50, 51], [40, 52], [53, 54], [1, 55], [56, 30]] {
         for hour in hours {
@@ -426,8 +419,8 @@ async fn late_event_is_never_overtaken(engine: Engine) {
 
 async fn late_notices_and_wakes_are_reported_to_their_queues(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let reader = fresh.node_at(5).await;
-    let writer = push::with_push(&fresh, "d0", FeatureLevel(5)).await;
+    let reader = fresh.node().await;
+    let writer = push::with_push(&fresh, "d0").await;
     let [notices, wakes] = <[PollPosition; 2]>::default();
     for count in 1..4_u8 {
         let now_ns = NOW_NS - i64::from(count) * HOUR_NS;
@@ -463,7 +456,7 @@ async fn postgres_polls_do_not_reread_what_a_snapshot_keeps() {
     const POLLS: u64 = 10;
     for delivered in [1_000, 10_000] {
         let fresh = Fresh::new(Engine::Postgres).await;
-        let database = fresh.node_at(5).await;
+        let database = fresh.node().await;
         let mut snapshot = Raw::open(&fresh).await;
         snapshot
             .run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")

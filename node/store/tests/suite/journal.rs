@@ -59,7 +59,6 @@ pub(crate) fn delivery(conversation: ConversationId, seq: u64, names: &[&str]) -
     record.deliveries.remove(0)
 }
 
-/// The writer is at the base level, like a node that has not yet heard of a higher one.
 async fn records_name_exactly_the_recipients_and_ids(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let peer = fresh.node().await;

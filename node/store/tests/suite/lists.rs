@@ -1,6 +1,5 @@
 //! Bots' webhooks and invitation codes keep their content when they move from one row to a row each.
 
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::invitation_code::{Code, CodeHash, Codes};
 use tim_core::placement;
@@ -13,7 +12,7 @@ use crate::rotation::{ring, rotate};
 use crate::support::{CLUSTER, EPOCH, Engine, Fresh, account, database_name, on_every_engine};
 
 on_every_engine!(
-    nodes_at_two_levels_lose_no_item,
+    concurrent_additions_to_a_packed_list_lose_no_item,
     list_moves_into_rows_during_a_copy,
     rows_are_readable_without_the_rotated_key,
 );
@@ -33,6 +32,12 @@ fn code(number: u32) -> Code {
 async fn add(database: &Database, id: &[u8], number: u32) {
     let add = |codes: Vec<Code>| [codes, vec![code(number)]].concat();
     token::change_items(database, EPOCH, id, &add).await.unwrap();
+}
+
+/// Stores a list in one row, as old data has it.
+async fn pack(database: &Database, id: &[u8], count: u32) {
+    let packed = postcard::to_stdvec(&Vec::from_iter((0..count).map(code))).unwrap();
+    token::put(database, EPOCH, id, &packed, i64::MAX).await.unwrap();
 }
 
 async fn numbers(database: &Database, epoch: Epoch, id: &[u8]) -> Vec<u32> {
@@ -62,17 +67,15 @@ pub(crate) async fn is_as_filled(database: &Database) {
     assert!(stored == webhooks());
 }
 
-async fn nodes_at_two_levels_lose_no_item(engine: Engine) {
+async fn concurrent_additions_to_a_packed_list_lose_no_item(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let nodes = [fresh.node_at(4).await, fresh.node_at(5).await];
+    let nodes = [fresh.node().await, fresh.node().await];
     let id = &invitation_codes_id(None);
     let as_released = async || {
         let packed = token::find(&nodes[0], EPOCH, id, 0).await.unwrap();
         Codes::decode(&packed.unwrap()).unwrap().0
     };
-    for number in 0..5 {
-        add(&nodes[0], id, number).await;
-    }
+    pack(&nodes[0], id, 5).await;
     assert_eq!(as_released().await, Vec::from_iter((0..5).map(code)));
     let additions = (5..12).zip(nodes.iter().cycle());
     futures::future::join_all(additions.map(|(number, node)| add(node, id, number))).await;
@@ -96,11 +99,8 @@ async fn list_moves_into_rows_during_a_copy(engine: Engine) {
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
     let mut ids = (0..99).map(|number| invitation_codes_id(Some(&Tenant::new(&number.to_string()))));
     let id = &ids.find(|id| placement::slot(id) >= HALF).unwrap();
-    for number in 0..3 {
-        add(&source, id, number).await;
-    }
+    pack(&source, id, 3).await;
     split.copied(&store).await;
-    store.features().raise(FeatureLevel(5));
     assert_eq!(numbers(&source, EPOCH, id).await, [0, 1, 2]);
     split.drain_all(&store).await;
     let rows = async || split.target.sql("SELECT COUNT(*) FROM tim_invitation_code").await;
@@ -115,7 +115,7 @@ async fn list_moves_into_rows_during_a_copy(engine: Engine) {
 
 async fn rows_are_readable_without_the_rotated_key(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    fill(&fresh.node_at(5).await).await;
+    fill(&fresh.node().await).await;
     let retiring = |count| {
         let keys = StorageKeys::new(&ring()).unwrap().retire(count).unwrap();
         let store = Store::new(StoreConfig {

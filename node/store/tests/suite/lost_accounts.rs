@@ -1,6 +1,5 @@
 //! The reservations of accounts that a rewind has lost.
 
-use tim_core::feature::FeatureLevel;
 use tim_store::{Account, Created, StoreError, account, deletion, erase, migration, rewind};
 
 use crate::erase::made;
@@ -11,9 +10,9 @@ on_every_engine!(lost_id_is_reserved_until_the_rewind_is_confirmed);
 async fn lost_id_is_reserved_until_the_rewind_is_confirmed(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     fresh.node().await;
-    let (store, database) = fresh.raw_node();
+    let (_, database) = fresh.raw_node();
     migration::prepare(&database).await.unwrap();
-    let [alive, early, lost, back] = ["alive", "early", "lost", "back"].map(account);
+    let [alive, lost, back] = ["alive", "lost", "back"].map(account);
     account::create(&database, EPOCH, &made(&alive)).await.unwrap();
     fresh.sql("UPDATE tim_timeline SET server = 'restored'").await;
     let rewind = rewind::settle_timeline(&database, true)
@@ -21,17 +20,11 @@ async fn lost_id_is_reserved_until_the_rewind_is_confirmed(engine: Engine) {
         .unwrap()
         .unwrap()
         .epoch;
-    erase::reserve_lost(&database, EPOCH, &early).await.unwrap();
-    store.features().raise(FeatureLevel::SUPPORTED);
-    for id in [&alive, &early, &lost, &lost, &back] {
+    for id in [&alive, &lost, &lost, &back] {
         erase::reserve_lost(&database, EPOCH, id).await.unwrap();
     }
     rewind::record_repair(&database, rewind, None).await.unwrap();
-    assert_eq!(erase::count_lost(&database).await.unwrap(), 3);
-    assert!(
-        account::is_deleted(&database, EPOCH, &early).await.unwrap(),
-        "older nodes need a tombstone"
-    );
+    assert_eq!(erase::count_lost(&database).await.unwrap(), 2);
     assert_eq!(
         account::record(&database, EPOCH, &lost).await.unwrap(),
         None,
@@ -62,9 +55,8 @@ async fn lost_id_is_reserved_until_the_rewind_is_confirmed(engine: Engine) {
         account::create(&database, EPOCH, &issued).await.unwrap(),
         Created::New
     );
-    let mut listed = erase::lost_accounts(&database, 10).await.unwrap();
-    listed.sort();
-    assert_eq!(listed, [early.clone(), lost.clone()]);
+    let listed = erase::lost_accounts(&database, 10).await.unwrap();
+    assert_eq!(listed, std::slice::from_ref(&lost));
     assert_eq!(deletion::list(&database).await.unwrap(), []);
     assert_eq!(
         erase::reserved_accounts(&database, rewind - 1, 10).await.unwrap(),
@@ -72,7 +64,7 @@ async fn lost_id_is_reserved_until_the_rewind_is_confirmed(engine: Engine) {
     );
 
     rewind::confirm(&database, rewind).await.unwrap();
-    for (id, is_deleted) in [(&alive, false), (&early, true), (&lost, true), (&back, false)] {
+    for (id, is_deleted) in [(&alive, false), (&lost, true), (&back, false)] {
         assert_eq!(
             erase::delete_lost(&database, EPOCH, id, 1).await.unwrap(),
             is_deleted
@@ -82,6 +74,6 @@ async fn lost_id_is_reserved_until_the_rewind_is_confirmed(engine: Engine) {
             is_deleted
         );
     }
-    assert_eq!(deletion::list(&database).await.unwrap().len(), 2);
+    assert_eq!(deletion::list(&database).await.unwrap().len(), 1);
     assert_eq!(erase::reserved_accounts(&database, rewind, 10).await.unwrap(), []);
 }

@@ -11,7 +11,7 @@ use crate::support::{EPOCH, Engine, Fresh, database_name, on_every_engine};
 
 on_every_engine!(
     one_guest_wins_a_race_and_pages_hold_every_entry,
-    entries_trimmed_during_a_copy_are_deleted_afterwards,
+    entries_trimmed_during_a_copy_are_deleted_at_the_target,
 );
 
 pub(crate) const CONTEXT: Context = Context {
@@ -130,7 +130,7 @@ async fn one_guest_wins_a_race_and_pages_hold_every_entry(engine: Engine) {
     assert_eq!(read(at, id, &position).await, Err(Refusal::NotFound));
 }
 
-async fn entries_trimmed_during_a_copy_are_deleted_afterwards(engine: Engine) {
+async fn entries_trimmed_during_a_copy_are_deleted_at_the_target(engine: Engine) {
     let split = Split::new(Engine::Sqlite, engine).await;
     let today = CONTEXT.today;
     let store = split.node().await;
@@ -146,9 +146,7 @@ async fn entries_trimmed_during_a_copy_are_deleted_afterwards(engine: Engine) {
     let at = (&target, Epoch(2));
     let page = read(at, id, &Position::default()).await.unwrap();
     assert_eq!(contents(&page), [vec![2]]);
-    assert!(page.mailbox.entries == 1 && page.mailbox.needs_expiry(&CONTEXT));
-    assert_eq!(split.target.sql(ENTRY_ROWS).await, "2");
-    change(at, id, today, [Operation::Expire]).await.unwrap();
+    assert_eq!(page.mailbox.entries, 1);
     assert_eq!(split.target.sql(ENTRY_ROWS).await, "1");
     let refused = mailbox::read(&source, &[((id, Position::default()), EPOCH)]).await;
     assert!(refused.unwrap()[0].is_err());

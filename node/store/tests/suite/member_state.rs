@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Mid};
 use tim_core::inbox::Visibility;
 use tim_store::owed::{self, OwedKind, Subject};
@@ -312,7 +311,6 @@ async fn history_pages_both_ways_past_cleared_messages_but_keeps_late_ones(engin
         let site = Site::open(fresh, own).await;
         pair.befriend(&site.database).await;
         append_one(&site.database, pair.batch(2, older.to_vec())).await;
-        site.store.features().raise(Feature::PersonalViews.level());
         site.replicating(&[peer])
     };
     let east = open(&databases[0], 1, 2).await;

@@ -1,7 +1,6 @@
 //! The online migration that makes PostgreSQL's index of message keys partial.
 
 use tim_core::conversation::{ConversationOutcome, Operation, Verdict};
-use tim_core::feature::FeatureLevel;
 use tim_store::attachment::{self, Carrier, MessageState};
 use tim_store::migration::online::{self, STEPS};
 
@@ -16,21 +15,17 @@ async fn has_indexes(fresh: &Fresh, expected: &str) -> bool {
     fresh.sql(&text).await == "1"
 }
 
-/// Nodes below level 3 search by message key without the index's condition.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a database server"]
-async fn index_is_replaced_only_at_level_3() {
+async fn index_is_replaced_during_chat() {
     let fresh = Fresh::new(Engine::Postgres).await;
     let pair = Pair::new("alice", "bob");
-    pair.befriend(&fresh.node().await).await;
-    let (store, database) = fresh.raw_node();
-    store.features().raise(FeatureLevel(2));
-    let mut migration = Box::pin(online::migrate(&database, STEPS, PACE, &|_| ()));
-    assert!(tokio::time::timeout(PACE.lease, &mut migration).await.is_err());
+    let database = fresh.node().await;
+    pair.befriend(&database).await;
     let columns = "ON public.tim_message USING btree (conversation, message)";
     assert!(has_indexes(&fresh, &format!("tim_message_key {columns}")).await);
 
-    store.features().raise(FeatureLevel(3));
+    let migration = Box::pin(online::migrate(&database, STEPS, PACE, &|_| ()));
     chat_during(&database, &pair, async { migration.await.unwrap() }).await;
     let partial = format!("tim_message_key_partial {columns} WHERE (client_key IS NULL)");
     assert!(has_indexes(&fresh, &partial).await);

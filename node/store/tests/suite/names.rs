@@ -7,7 +7,6 @@ use std::time::Instant;
 
 use tim_core::border::account::profile;
 use tim_core::conversation::SentMessages;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
 use tim_core::name_search::{Bearer, NameQuery, terms};
 use tim_core::placement::SLOT_COUNT;
@@ -71,7 +70,6 @@ struct Node {
 impl Node {
     async fn open(fresh: &Fresh) -> Self {
         let (store, database) = fresh.raw_node();
-        store.features().raise(FeatureLevel(5));
         names::flag_changes(&store);
         migration::prepare(&database).await.unwrap();
         migration::create_fences(&database, &whole("d0")).await.unwrap();
@@ -196,7 +194,7 @@ async fn terms_follow_the_latest_name_until_the_deletion(engine: Engine) {
 
     // A node without the directory deletes the account, while another is about to index it.
     let stale = node.read(Source::All, 1).await;
-    let other = fresh.node_at(5).await;
+    let other = fresh.node().await;
     let deletion = Deletion {
         account: account("Alexandra"),
         begun_ms: 1,

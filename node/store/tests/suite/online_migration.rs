@@ -326,14 +326,12 @@ async fn step_waits_for_its_feature_level() {
     let fresh = Fresh::new(Engine::Sqlite).await;
     let (store, database) = fresh.raw_node();
     migration::prepare(&database).await.unwrap();
-    let steps = [Step {
-        level: FeatureLevel(2),
-        ..INDEX
-    }];
+    let level = FeatureLevel(FeatureLevel::SUPPORTED.0 + 1);
+    let steps = [Step { level, ..INDEX }];
     let mut migration = Box::pin(online::migrate(&database, &steps, PACE, &|_| ()));
     assert!(tokio::time::timeout(PACE.lease, &mut migration).await.is_err());
     assert!(!fresh.has_table("tim_online_migration").await);
-    store.features().raise(FeatureLevel(2));
+    store.features().raise(level);
     migration.await.unwrap();
     assert!(fresh.has_valid_index().await);
 }

@@ -16,7 +16,7 @@ use crate::support::{
     on_every_engine, stored, submission, whole,
 };
 
-pub(crate) async fn announcing(fresh: &Fresh, content: bool) -> Database {
+pub(crate) async fn announcing(fresh: &Fresh) -> Database {
     let config = StoreConfig {
         cluster: CLUSTER.to_owned(),
         keys: StorageKeys::single(KEY.into()).unwrap(),
@@ -24,7 +24,6 @@ pub(crate) async fn announcing(fresh: &Fresh, content: bool) -> Database {
     let announce = Announce {
         messages: true,
         rooms: true,
-        content,
         ..Announce::default()
     };
     let store = Store::announcing(config, announce);
@@ -48,7 +47,7 @@ fn texts(events: &[Event]) -> Vec<&[u8]> {
 
 async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = announcing(&fresh, true).await;
+    let database = announcing(&fresh).await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     let messages = [pair.message(b"one"), pair.message(b"two")];
@@ -60,9 +59,7 @@ async fn every_message_leaves_one_event_until_it_is_removed(engine: Engine) {
         .await
         .unwrap();
     assert_eq!(events.len(), 2, "and none of the friend requests: {events:?}");
-    let mut found = texts(&events);
-    found.sort_unstable();
-    assert_eq!(found, [&b"one"[..], b"two"]);
+    assert_eq!(texts(&events), [b""; 2], "a copy would outlive an erasure");
     let Some(EventBody::Message {
         conversation,
         to,
@@ -132,16 +129,12 @@ async fn moved_event_has_one_copy_per_recipient(engine: Engine) {
     }
 }
 
-async fn events_and_their_content_are_off_by_default(engine: Engine) {
+async fn events_are_off_by_default(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = announcing(&fresh, false).await;
+    let database = announcing(&fresh).await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;
     append_one(&database, pair.batch(2, vec![pair.message(b"secret")])).await;
-    let events = outbox::waiting_events(&database, Recipient::Webhook, 10)
-        .await
-        .unwrap();
-    assert_eq!(texts(&events), [&b""[..]]);
     let silent = fresh.node().await;
     append_one(&silent, pair.batch(3, vec![pair.message(b"more")])).await;
     let refused = submission(&pair, &pair.one, &account("carol"), Operation::Message, b"x");
@@ -157,7 +150,7 @@ async fn events_and_their_content_are_off_by_default(engine: Engine) {
 
 async fn room_messages_and_changes_add_events(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = announcing(&fresh, true).await;
+    let database = announcing(&fresh).await;
     let mut room = Room::named("room");
     for (sender, target, operation) in [
         ("f", "f", RoomOperation::Create),
@@ -182,7 +175,7 @@ async fn room_messages_and_changes_add_events(engine: Engine) {
             }
             EventBody::RoomMessage { room: of, entry } => {
                 assert_eq!((of, &entry.sender), (&room.id, &account("p")));
-                assert_eq!(&entry.body[..], b"something said in the room");
+                assert!(entry.body.is_empty());
                 said += 1;
             }
             other => panic!("{other:?}"),
@@ -317,7 +310,7 @@ async fn older_database_gets_the_outbox(engine: Engine) {
 
 on_every_engine!(
     every_message_leaves_one_event_until_it_is_removed,
-    events_and_their_content_are_off_by_default,
+    events_are_off_by_default,
     moved_event_has_one_copy_per_recipient,
     room_messages_and_changes_add_events,
     presence_events_are_queued_per_recipient,

@@ -3,7 +3,6 @@
 mod model;
 
 use tim_core::conversation::{Entry, EntryKind, Operation, SentMessages};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ContentHash, ConversationId, Epoch, MessageKey, Mid, Seq};
 use tim_core::placement;
 use tim_store::attachment::{self, Carrier, MessageState};
@@ -22,7 +21,7 @@ use crate::support::{
 };
 
 on_every_engine!(
-    old_entries_are_packed_at_their_level_and_the_last_block_is_extended,
+    old_entries_are_packed_and_the_last_block_is_extended,
     failed_packing_leaves_the_rows,
     damaged_block_costs_only_its_entries,
     packing_pauses_during_a_move_which_copies_changed_blocks,
@@ -71,10 +70,6 @@ pub(crate) async fn log_of(
         max_bytes: usize::MAX,
     };
     load::entries_after(database, query).await
-}
-
-async fn open(fresh: &Fresh) -> Database {
-    fresh.node_at(Feature::PackedHistory.level().0).await
 }
 
 /// Returns a conversation with two notices and `count` messages.
@@ -147,14 +142,11 @@ fn newest(conversation: ConversationId, up_to: u64, limit: u32) -> HistoryQuery 
     }
 }
 
-async fn old_entries_are_packed_at_their_level_and_the_last_block_is_extended(engine: Engine) {
+async fn old_entries_are_packed_and_the_last_block_is_extended(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let earlier = fresh.node_at(Feature::PackedHistory.level().0 - 1).await;
-    let pair = chat(&earlier, 298).await;
-    let before = log_of(&earlier, EPOCH, pair.id).await.unwrap();
-    assert_eq!(pack(&earlier).await, 0);
-
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
+    let pair = chat(&database, 298).await;
+    let before = log_of(&database, EPOCH, pair.id).await.unwrap();
     for (before_ns, packed, expected) in [(before[10].timestamp_ns, 10, [290, 1]), (i64::MAX, 286, [4, 2])] {
         let result = packing::pack_all(&database, &Policy::before(before_ns)).await;
         assert_eq!((result.unwrap(), forms(&fresh).await), (packed, expected));
@@ -163,8 +155,7 @@ async fn old_entries_are_packed_at_their_level_and_the_last_block_is_extended(en
         .await
         .unwrap();
     assert_eq!((page.packed, page.unpacked, page.due.len()), (296, 4, 0));
-    // A node may learn of the level after another has begun to pack.
-    assert!(log_of(&earlier, EPOCH, pair.id).await.unwrap() == before);
+    assert!(log_of(&database, EPOCH, pair.id).await.unwrap() == before);
 
     erase_account(&database, pair.id, &pair.one).await;
     assert_eq!(forms(&fresh).await, [4, 2]);
@@ -174,7 +165,7 @@ async fn old_entries_are_packed_at_their_level_and_the_last_block_is_extended(en
 
 async fn failed_packing_leaves_the_rows(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     let pair = chat(&database, 3).await;
     assert_eq!(pack(&database).await, 4);
     say(&database, &pair, 3).await;
@@ -194,7 +185,7 @@ async fn failed_packing_leaves_the_rows(engine: Engine) {
 
 async fn damaged_block_costs_only_its_entries(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     let pair = chat(&database, 11).await;
     let before = log_of(&database, EPOCH, pair.id).await.unwrap();
     pack(&database).await;
@@ -236,7 +227,6 @@ async fn damaged_block_costs_only_its_entries(engine: Engine) {
 async fn packing_pauses_during_a_move_which_copies_changed_blocks(engine: Engine) {
     let split = Split::new(engine, engine).await;
     let store = split.node().await;
-    store.features().raise(Feature::PackedHistory.level());
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
     let pair = pairs(20)
         .into_iter()
@@ -269,7 +259,7 @@ async fn packing_pauses_during_a_move_which_copies_changed_blocks(engine: Engine
 
 async fn rotation_re_encrypts_blocks(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     let pair = chat(&database, 5).await;
     let before = log_of(&database, EPOCH, pair.id).await.unwrap();
     pack(&database).await;
@@ -285,7 +275,7 @@ async fn rotation_re_encrypts_blocks(engine: Engine) {
 
 async fn readers_and_writers_beside_the_job_see_each_entry_once(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     let pair = chat(&database, 58).await;
     let revoked = Vec::from_iter((3..=60).step_by(6));
     let write = async {
@@ -299,7 +289,7 @@ async fn readers_and_writers_beside_the_job_see_each_entry_once(engine: Engine) 
             assert!(log.len() >= 60 && log.iter().zip(1..).all(|(entry, seq)| entry.seq == Seq(seq)));
         }
     };
-    let other_node = open(&fresh).await;
+    let other_node = fresh.node().await;
     let work = Box::pin(futures::future::join4(
         pack(&database),
         pack(&other_node),
@@ -315,7 +305,7 @@ async fn readers_and_writers_beside_the_job_see_each_entry_once(engine: Engine) 
 
 async fn packed_message_is_not_recognised_as_a_retry(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     let pair = chat(&database, 1).await;
     let send = async || {
         let mut message = pair.message(b"again");
@@ -332,7 +322,7 @@ async fn packed_message_is_not_recognised_as_a_retry(engine: Engine) {
 
 async fn old_page_takes_no_more_statements_than_a_new_one(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     let pair = chat(&database, 600).await;
     let statements = async |up_to| {
         history::page(&database, newest(pair.id, up_to, 50))
@@ -364,7 +354,7 @@ async fn old_page_takes_no_more_statements_than_a_new_one(engine: Engine) {
 
 async fn sampled_size_follows_the_packed_rows(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let database = open(&fresh).await;
+    let database = fresh.node().await;
     chat(&database, 298).await;
     let (store, _) = fresh.raw_node();
     tim_store::migration::prepare(&store.database(&database_name("d0")).unwrap())

@@ -2,7 +2,6 @@
 
 use tim_core::conversation::{Operation, SentMessages};
 use tim_core::device::{Constraints, DeviceList, Identity};
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{DeviceClass, Epoch, Seq};
 use tim_core::placement;
 use tim_core::push::{Change, LIFETIME_MS, MessageRef, Missed, Provider, Registration};
@@ -28,7 +27,7 @@ on_every_engine!(
 pub(crate) const NOW_MS: i64 = NOW_NS / 1_000_000;
 
 /// Opens a prepared database as a node with push configured.
-pub(crate) async fn with_push(fresh: &Fresh, name: &str, level: FeatureLevel) -> Database {
+pub(crate) async fn with_push(fresh: &Fresh, name: &str) -> Database {
     let config = StoreConfig {
         cluster: CLUSTER.to_owned(),
         keys: StorageKeys::single(KEY.into()).unwrap(),
@@ -39,7 +38,6 @@ pub(crate) async fn with_push(fresh: &Fresh, name: &str, level: FeatureLevel) ->
     };
     let store = Store::announcing(config, announce);
     store.configure([(database_name(name), &fresh.dsn)]).unwrap();
-    store.features().raise(level);
     let database = store.database(&database_name(name)).unwrap();
     migration::prepare(&database).await.unwrap();
     database
@@ -116,12 +114,10 @@ async fn notice_keeps_its_first_message_and_then_moves_to_the_newest(engine: Eng
     let fresh = Fresh::new(engine).await;
     let without_push = fresh.node().await;
     let pair = Pair::new("alice", "bob");
-    let database = with_push(&fresh, "d0", FeatureLevel::SUPPORTED).await;
+    let database = with_push(&fresh, "d0").await;
     pair.befriend(&database).await;
     pair.send(&without_push, 2).await.unwrap();
-    pair.send(&with_push(&fresh, "d0", FeatureLevel::BASE).await, 3)
-        .await
-        .unwrap();
+    pair.send(&without_push, 3).await.unwrap();
     assert_eq!(queued(&database).await, []);
 
     let reply = submission(&pair, &pair.other, &pair.one, Operation::Message, b"reply");
@@ -226,15 +222,9 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
 }
 
 async fn changes_during_a_copy_reach_the_target(engine: Engine) {
-    // Below level 7, a deletion leaves a row that expires after the move.
-    change_during_a_copy(engine, FeatureLevel(6), 1).await;
-    change_during_a_copy(engine, FeatureLevel::SUPPORTED, 0).await;
-}
-
-async fn change_during_a_copy(engine: Engine, level: FeatureLevel, rows_left: usize) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
-    let database = with_push(&split.source, "d0", level).await;
+    let database = with_push(&split.source, "d0").await;
     let moves = |pair: &Pair| placement::slot(&pair.id.0).min(placement::slot(pair.other.as_bytes())) >= HALF;
     let mut pairs = (0..).map(|number| Pair::new("alice", &format!("bob-{number}")));
     let pair = pairs.find(moves).unwrap();
@@ -264,5 +254,5 @@ async fn change_during_a_copy(engine: Engine, level: FeatureLevel, rows_left: us
             .0,
         kept
     );
-    assert_eq!(expire(&target, NOW_MS).await, rows_left);
+    assert_eq!(expire(&target, NOW_MS).await, 0);
 }

@@ -150,8 +150,6 @@ async fn reports_move_with_their_range_and_only_open_ones_outlast_their_subject(
     let resolved = report::resolve(&source, EPOCH, open[0].id, &resolution())
         .await
         .unwrap();
-    let removed = report::remove_in_range(&source, EPOCH, HALF, &bob).await;
-    assert_eq!(removed.unwrap().0, Removal::Copying);
     split.finish(&store).await;
 
     assert!(

@@ -22,7 +22,7 @@ on_every_engine!(
     undelivered_entries_have_their_own_age_limit,
     each_kind_of_conversation_has_its_own_age_limit,
     scan_visits_every_conversation_once,
-    range_is_not_trimmed_during_a_copy,
+    range_is_trimmed_during_a_copy,
 );
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -273,7 +273,7 @@ async fn scan_visits_every_conversation_once(engine: Engine) {
     assert_eq!(walk(&database, &retention, NOW_NS + 2 * HOUR_NS).await, 450);
 }
 
-async fn range_is_not_trimmed_during_a_copy(engine: Engine) {
+async fn range_is_trimmed_during_a_copy(engine: Engine) {
     let split = Split::new(engine, Engine::Sqlite).await;
     let store = split.node().await;
     let (source, target) = ["d0", "d1"]
@@ -288,10 +288,11 @@ async fn range_is_not_trimmed_during_a_copy(engine: Engine) {
     let retention = direct(older_than(1));
     let now_ns = NOW_NS + 2 * HOUR_NS;
     split.copied(&store).await;
-    assert_eq!(walk(&source, &retention, now_ns).await, 0);
+    assert_eq!(walk(&source, &retention, now_ns).await, 2);
+    split.drain_all(&store).await;
     assert!(split.is_equal(&store).await);
     split.finish(&store).await;
-    assert_eq!(walk(&target, &retention, now_ns).await, 2);
+    assert_eq!(walk(&target, &retention, now_ns).await, 0);
     let epoch = tim_core::id::Epoch(2);
     assert_eq!(
         message::trimmed_up_to(&target, epoch, &pair.id).await.unwrap(),

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use tim_core::conversation::{MemberStateChange, Operation, RoomOperation};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, Mid, Seq};
 use tim_store::{Position, PositionQuery, load, skip};
 
@@ -17,12 +16,6 @@ on_every_engine!(
     late_events_among_cleared_ones_are_not_skipped,
     room_skips_the_notices_of_others_and_once_cancelled_its_messages,
 );
-
-async fn open(fresh: &Fresh, number: u8) -> Site {
-    let site = Site::open(fresh, number).await;
-    site.store.features().raise(Feature::PersonalViews.level());
-    site
-}
 
 async fn clear(site: &Site, pair: &Pair, mid: Mid) {
     let clear = MemberStateChange {
@@ -59,7 +52,7 @@ async fn kept(site: &Site, conversation: ConversationId, account: &AccountId) ->
 
 async fn clearing_skips_no_notice_and_no_missing_entry(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let site = open(&fresh, 1).await;
+    let site = Site::open(&fresh, 1).await;
     let pair = Pair::new("alice", "bob");
     pair.befriend(&site.database).await;
     // Entries 3 to 1,100 take more than one statement.
@@ -91,7 +84,7 @@ async fn late_events_among_cleared_ones_are_not_skipped(engine: Engine) {
     let pair = Pair::new("alice", "bob");
     let unreplicated = pair.message(b"3");
     let replicating = async |fresh, own, peer| {
-        let site = open(fresh, own).await;
+        let site = Site::open(fresh, own).await;
         pair.befriend(&site.database).await;
         append_one(&site.database, pair.batch(2, vec![unreplicated.clone()])).await;
         site.replicating(&[peer])
@@ -120,7 +113,7 @@ async fn late_events_among_cleared_ones_are_not_skipped(engine: Engine) {
 async fn room_skips_the_notices_of_others_and_once_cancelled_its_messages(engine: Engine) {
     use RoomOperation::{Cancel, Create, Join, Kick, Message, Pull, Refuse};
     let fresh = Fresh::new(engine).await;
-    let site = open(&fresh, 1).await;
+    let site = Site::open(&fresh, 1).await;
     let room = Room::named("room");
     let [founder, bob, carol] = ["founder", "bob", "carol"].map(account);
     site.send(room.submission(&founder, &founder, Create, room.creation()))

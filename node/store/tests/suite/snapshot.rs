@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use tim_core::border::sweep::{BucketHashes, Digest, Kind, unmatched};
 use tim_core::conversation::{ConversationBatch, Entry, Operation, RoomOperation, SentMessages};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq, Slot};
 use tim_core::inbox::{Mentioned, Visibility};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
@@ -599,7 +598,6 @@ async fn digests_show_what_a_peer_lacks_until_it_has_arrived(engine: Engine) {
 async fn packed_history_is_copied_and_replicated_clusters_pack_nothing(engine: Engine) {
     let source = Site::new(engine, 1).await;
     let target = Site::new(engine, 2).await;
-    source.store.features().raise(Feature::PackedHistory.level());
     for site in [&source, &target] {
         site.store.find_mentions_with(|entry| {
             let list = Mentioned::EVERYONE.to_owned();

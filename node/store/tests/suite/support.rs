@@ -8,13 +8,12 @@ use tempfile::TempDir;
 use tim_core::conversation::{
     ConversationBatch, ConversationOutcome, ConversationState, Operation, Submission, Verdict,
 };
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{
     AccountId, ContentHash, ConversationId, DatabaseName, DeviceClass, Epoch, MessageKey, Seq, Version,
 };
 use tim_core::map::PartitionMap;
 use tim_core::placement;
-use tim_store::migration::online::{self, Pace, STEPS, Step};
+use tim_store::migration::online::{self, Pace, STEPS};
 use tim_store::migration::{self};
 use tim_store::{Database, Limits, StorageKeys, Store, StoreConfig, StoreError, append, load};
 
@@ -173,15 +172,6 @@ impl Fresh {
         migration::create_fences(&database, &whole("d0")).await.unwrap();
         database
     }
-
-    /// [`Self::node`] that takes a feature level as active.
-    pub(crate) async fn node_at(&self, level: u8) -> Database {
-        let (store, database) = self.raw_node();
-        store.features().raise(FeatureLevel(level));
-        migration::prepare(&database).await.unwrap();
-        migration::create_fences(&database, &whole("d0")).await.unwrap();
-        database
-    }
 }
 
 pub(crate) fn node_with(cluster: &str, key: [u8; 32], name: &str, dsn: &str) -> (Store, Database) {
@@ -207,11 +197,9 @@ pub(crate) fn limited_node(dsn: &str, limits: Limits) -> (Store, Database) {
     (store, database)
 }
 
-/// Runs this version's online migrations without raising the feature level.
+/// Runs this version's online migrations.
 pub(crate) async fn migrate_online(database: &Database) {
-    let level = FeatureLevel::BASE;
-    let steps: Vec<Step> = STEPS.iter().map(|step| Step { level, ..*step }).collect();
-    Box::pin(online::migrate(database, &steps, Pace::default(), &|_| ()))
+    Box::pin(online::migrate(database, STEPS, Pace::default(), &|_| ()))
         .await
         .unwrap();
 }

@@ -416,7 +416,7 @@ async fn fill_a_database_of_each_new_schema() {
         if schema >= SCHEMA_OF_REPLICATION {
             replicated::fill(&fresh).await;
         }
-        fill(&announcing(&fresh, true).await, schema).await;
+        fill(&announcing(&fresh).await, schema).await;
         if schema >= SCHEMA_OF_MESSENGER {
             messenger::fill(&fresh).await;
         }

@@ -4,7 +4,6 @@
 use std::sync::atomic::Ordering;
 
 use sea_orm::Value;
-use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, NodeName};
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::{StoppedWriter, StoppedWriters, Writer, WriterState};
@@ -71,7 +70,6 @@ pub fn stop_writing(store: &Store, name: &DatabaseName) {
     let seen = store.shared.timelines.of(name);
     seen.is_closed.store(true, Ordering::SeqCst);
     if let Some(&(_, process)) = store.shared.timelines.writer.get()
-        && store.features().enables(Feature::Continuity)
         && seen.row().is_some()
     {
         let receipts = seen.receipts().all();

@@ -102,7 +102,7 @@ mod tests {
             let mut at = Progress::start(&MESSAGE);
             for &has_rewritten in &batches {
                 let (slot, bytes) = at.advance(Some(page.clone()), has_rewritten).unwrap().to_columns();
-                prop_assert_eq!(MESSAGE.parse_key(slot, &bytes), None, "0.5.0 starts the table again");
+                prop_assert_eq!(MESSAGE.parse_key(slot, &bytes), None, "a page is no key");
                 at = Progress::from_columns(&MESSAGE, slot, &bytes);
                 prop_assert_eq!(&at.position, &page);
             }

@@ -1,7 +1,6 @@
 //! This data centre's votes on the owners of new account IDs. An account's row replaces the vote on its ID.
 
 use tim_core::border::registration::{Reply, Request, Vote};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
@@ -58,9 +57,7 @@ pub async fn is_claimed(database: &Database, epoch: Epoch, id: &AccountId) -> Re
 /// profile.
 #[tim_macros::boxed]
 pub(super) async fn erase_vote(transaction: &mut Transaction, id: &AccountId) -> Result<(), StoreError> {
-    if local_writer(&transaction.database).is_none()
-        || !transaction.database.features().enables(Feature::NameVotes)
-    {
+    if local_writer(&transaction.database).is_none() {
         return Ok(());
     }
     let slot = placement::slot(id.as_bytes());

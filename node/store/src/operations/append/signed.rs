@@ -7,7 +7,6 @@
 use std::collections::{BTreeSet, HashMap};
 
 use tim_core::conversation::{KnownEvent, Submission};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, MessageKey, Version};
 use tim_federation::{
     Additions, Conversation, Erasure, HostRecord, Logged, MessageGroup, Signed, twin_group,
@@ -61,9 +60,8 @@ impl SignedWrites {
     ) -> Result<(), StoreError> {
         let conversation = one.conversation;
         let version = signed(version.0);
-        let is_counting = database.features().enables(Feature::FederatedStorage);
         for (id, group, transfer) in additions.events {
-            let delivery = additions.deliveries.get(&id).filter(|_| is_counting);
+            let delivery = additions.deliveries.get(&id);
             let event = SignedRow {
                 slot: one.slot,
                 conversation,

@@ -80,7 +80,7 @@ async fn next_to_erase(
     if Some(behind.0) < log.indexed || !log.is_room() {
         return Ok(Next::Erase(behind));
     }
-    if log.needs_indexing(&transaction.database) {
+    if log.needs_indexing() {
         return Ok(Next::Index);
     }
     // The last page always takes the lock, which ends the erasure also in a room that keeps growing.

@@ -5,7 +5,6 @@
 //! would take as final.
 
 use sea_orm::QueryResult;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
@@ -39,11 +38,6 @@ pub async fn reserve_lost(database: &Database, epoch: Epoch, account: &AccountId
             let stage = Stage::Reserved {
                 rewind_epoch: transaction.rewind_epoch(),
             };
-            if !database.features().enables(Feature::RewindRecords) {
-                // Only a tombstone stops an older node from giving the ID away.
-                let deletion = Task::lost(account).begun_at(0);
-                account::write_tombstone(transaction, &deletion, 1, None).await?;
-            }
             let slot = placement::slot(account.as_bytes());
             let key = database.keys().account(account);
             deletion::write_task(transaction, (slot, &key), &Task::lost(account), stage, 1).await

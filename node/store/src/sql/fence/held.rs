@@ -1,6 +1,5 @@
 //! What the fences that a transaction holds allow it to do.
 
-use tim_core::feature::Feature;
 use tim_core::id::{Epoch, Slot};
 use tim_core::placement;
 
@@ -15,7 +14,7 @@ pub enum Removal {
     Done,
     /// One page is deleted. There may be more.
     Some,
-    /// A repartition is cutting over or, below feature level 7, copying. Retry later.
+    /// A repartition is cutting over. Retry later.
     Copying,
 }
 
@@ -34,13 +33,7 @@ impl Transaction {
     /// Returns whether rows of a slot, whose fence must be held, may be deleted.
     pub(crate) fn may_delete(&self, slot: Slot) -> bool {
         self.held_fence(slot)
-            .is_some_and(|fence| self.allows_deletions(fence))
-    }
-
-    /// The coordinators of earlier releases do not copy deletions, so their targets would keep the rows.
-    pub(crate) fn allows_deletions(&self, fence: &Fence) -> bool {
-        fence.state == FenceState::Open
-            && (!fence.copying || self.database.features().enables(Feature::CopiedDeletions))
+            .is_some_and(|fence| fence.state == FenceState::Open)
     }
 
     /// Returns whether no repartition is in progress in a slot's range, whose fence must be held.

@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
 use sea_orm::Value;
-use tim_core::feature::Feature;
 use tim_core::id::Slot;
 
 use super::Transaction;
@@ -171,9 +170,9 @@ impl Transaction {
     /// Returns the held fences whose deletions must be recorded. The receiving side of a reverse copy has the
     /// copying flag too, but does not serve.
     fn recording_fences(&self) -> impl Iterator<Item = &Fence> {
-        self.fences.iter().filter(|fence| {
-            fence.copying && fence.is_serving() && self.database.features().enables(Feature::CopiedDeletions)
-        })
+        self.fences
+            .iter()
+            .filter(|fence| fence.copying && fence.is_serving())
     }
 
     /// Remembers deleted rows until the commit, given their primary keys.

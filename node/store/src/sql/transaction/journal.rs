@@ -1,6 +1,4 @@
 //! Adds a transaction's record to the journal, in the round trip of its `COMMIT`.
-//!
-//! It does so at every feature level, because a node learns of a new level later than its peers may.
 
 use std::fmt::Write as _;
 

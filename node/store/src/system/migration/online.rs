@@ -26,7 +26,7 @@ pub(crate) use progress::{Backfill, backfills};
 
 /// The online migrations of this version, in order. A released step never changes; add new ones at the end.
 pub const STEPS: &[Step] = &[
-    // From level 3 on, every node's searches include the condition. SQLite's index always had it.
+    // Every search includes the condition. SQLite's index always had it.
     Step {
         name: "o0001_partial_message_key",
         table: "tim_message",

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Carrier;
 
-/// The part of a record that needs `Feature::ReplicatedAttachments`.
+/// The part of a record that tracks copies in other data centres and hosts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replication {
     /// Set for a copy: its message in this cluster.

@@ -43,7 +43,7 @@ pub struct Guest {
     pub credential_key: [u8; 32],
     /// When the user's other host was first notified that the partnership has ended, in Unix milliseconds.
     pub ending_since_ms: Option<i64>,
-    /// Stored after the row's other fields, from `Feature::DerivedAccess` on.
+    /// Stored after the row's other fields. Old rows lack it.
     #[serde(skip)]
     pub confirmation: Confirmation,
 }
@@ -77,7 +77,7 @@ pub struct Standby {
     pub is_requested: bool,
     /// Its last response.
     pub state: StandbyState,
-    /// Stored after the row's other fields, from `Feature::DerivedAccess` on.
+    /// Stored after the row's other fields. Old rows lack it.
     #[serde(skip)]
     pub epochs: Epochs,
 }

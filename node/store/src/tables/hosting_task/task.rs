@@ -67,12 +67,11 @@ pub enum Work {
     Erase,
     /// Begins a new key epoch in a conversation that was restored without another host.
     Rekey(Scope),
-    /// Periodically offers the address's attachments to its other host. Needs
-    /// `Feature::ReplicatedAttachments`.
+    /// Periodically offers the address's attachments to its other host.
     Files(Box<FilesPass>),
-    /// Fetches from the other host what a rewind has lost here. Needs `Feature::DerivedAccess`.
+    /// Fetches from the other host what a rewind has lost here.
     Recover,
-    /// Keeps a dropped guest's copy until its new standby has one. Needs `Feature::DerivedAccess`.
+    /// Keeps a dropped guest's copy until its new standby has one.
     Retire,
 }
 

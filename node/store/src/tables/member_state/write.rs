@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashMap};
 
 use tim_catalogue::Cause;
 use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
-use tim_core::feature::Feature;
 use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
 use tim_core::journal::{Invalidation, Kind, Target, member_key};
 use tim_core::placement;
@@ -170,7 +169,6 @@ pub async fn merge(
 
 /// Returns the events that a local read position covers if it is late enough.
 fn arrived(database: &Database, replica: Option<&Replica>, newest: Option<Newest>) -> VersionVector {
-    let replica = replica.filter(|_| database.features().enables(Feature::Convergence));
     let arrived = replica.map_or(VersionVector::up_to(Mid::MAX), |replica| replica.arrived);
     match database.own_origin().zip(newest) {
         Some((own, newest)) => arrived.with_own(own, newest.timestamp_ns),

@@ -1,5 +1,4 @@
-//! What a standby keeps about a guest outside the guest's own rows. Writing it needs
-//! `Feature::DerivedAccess`.
+//! What a standby keeps about a guest outside the guest's own rows.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

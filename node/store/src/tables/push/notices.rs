@@ -6,7 +6,6 @@
 use std::collections::BTreeMap;
 
 use tim_core::conversation::{ConversationBatch, ConversationState, Verdict};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Seq, Slot};
 use tim_core::placement;
 use tim_core::push::{Audience, MessageRef, Notice};
@@ -87,7 +86,7 @@ impl NoticeWrites {
         now_ns: i64,
     ) -> Result<(), StoreError> {
         let members_max = database.inner.shared.announce.push_room_members_max;
-        let Some(members_max) = members_max.filter(|_| database.features().enables(Feature::Privacy)) else {
+        let Some(members_max) = members_max else {
             return Ok(());
         };
         let conversation = batch.conversation;
@@ -231,7 +230,6 @@ async fn settle_notices_in(
                 } else {
                     now_ms
                 };
-                // Older nodes ignore the second field.
                 let fields = (next, Some(notice.message.seq));
                 row.sealed = transaction
                     .database

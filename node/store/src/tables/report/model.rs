@@ -24,7 +24,7 @@ pub struct AbuseReport {
     pub details: Details,
 }
 
-/// The part of a report that needs `Feature::ReportEvidence`.
+/// The part of a report that old rows lack.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Details {
     /// The display name of the reported account.

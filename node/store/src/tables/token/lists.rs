@@ -1,6 +1,6 @@
 //! The lists of bots' webhooks and of invitation codes, with a row per item.
 //!
-//! Below [`Feature::ListRows`], a list is *packed* into one row of `tim_token`. The items' rows are in the
+//! In old data, a list is *packed* into one row of `tim_token`. The items' rows are in the
 //! same slot, so one transaction moves them, and a list is never in both places. The emptied row stays as the
 //! list's lock.
 
@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, Epoch};
 use tim_core::invitation_code::Code;
 use tim_core::journal::Kind;
@@ -68,7 +67,7 @@ fn items<T: Item>(rows: &Rows<T>) -> Vec<T> {
     ranked.into_values().collect()
 }
 
-/// Returns a list's items, and moves a packed list into rows once the feature level allows it.
+/// Returns a list's items, and moves a packed list into rows.
 #[expect(private_bounds, reason = "only the store defines kinds of items")]
 pub async fn list_items<T: Item>(database: &Database, epoch: Epoch, id: &[u8]) -> Result<Vec<T>, StoreError> {
     let read = database.transact(Access::Read, async |transaction| {
@@ -80,7 +79,6 @@ pub async fn list_items<T: Item>(database: &Database, epoch: Epoch, id: &[u8]) -
     let (packed, rows) = read.await?;
     let packed = unpack(database, packed.as_ref())?;
     if !packed.is_empty()
-        && database.features().enables(Feature::ListRows)
         && let Err(error) = change_items::<T>(database, epoch, id, &|items| items).await
     {
         tracing::debug!(%error, "a list is moved into rows later");
@@ -96,14 +94,14 @@ pub async fn change_items<T: Item>(
     id: &[u8],
     change: &(dyn Fn(Vec<T>) -> Vec<T> + Send + Sync),
 ) -> Result<Vec<T>, StoreError> {
-    // Cannot fail: the length is known, and a vector accepts every write.
-    let pack = |all: &[T]| TokenRow::unused(&postcard::to_stdvec(all).unwrap_or_default(), i64::MAX);
+    // An empty packed list is its length.
+    let emptied = || TokenRow::unused(&[0], i64::MAX);
     database
         .transact(Access::Write, async |transaction| {
             transaction.admit_one(id, epoch, Access::Write).await?;
             let mut lock = lock_token(transaction, id).await?;
             if lock.is_none() && !change(Vec::new()).is_empty() {
-                write_token(transaction, id, pack(&[]), 0).await?;
+                write_token(transaction, id, emptied(), 0).await?;
                 lock = lock_token(transaction, id).await?;
             }
             let rows = item_rows(transaction, id).await?;
@@ -116,14 +114,9 @@ pub async fn change_items<T: Item>(
             if after != before {
                 transaction.written.report(&[]).invalidate(Kind::Account, id);
             }
-            // Another node may have seen the feature level first.
-            let has_rows = database.features().enables(Feature::ListRows) || !rows.is_empty();
-            if has_rows {
-                write_items(transaction, id, rows, &after).await?;
-            }
-            let left = if has_rows { &[] } else { &after[..] };
-            if left != packed {
-                write_token(transaction, id, pack(left), version).await?;
+            write_items(transaction, id, rows, &after).await?;
+            if !packed.is_empty() {
+                write_token(transaction, id, emptied(), version).await?;
             }
             Ok(after)
         })

@@ -10,8 +10,7 @@ use crate::support::migrate_online;
 on_every_engine!(restore_ends_with_the_indexes_of_a_migrated_database);
 
 async fn restore_ends_with_the_indexes_of_a_migrated_database(engine: Engine) {
-    let mut backup = tokens(2).await;
-    backup.1.level = FeatureLevel::SUPPORTED;
+    let backup = tokens(2).await;
     let databases = Databases::new(engine, 1).await;
     let store = databases.restore_all(&databases.even(), &backup).await;
     for step in STEPS {
@@ -57,8 +56,7 @@ async fn small_postgres_gets_one_writer_small_sorts_and_no_obsolete_index() {
         dsn: server.dsn("postgres"),
         directory: tempfile::tempdir().unwrap(),
     }]);
-    let (batches, mut settings) = tokens(4).await;
-    settings.level = FeatureLevel::SUPPORTED;
+    let (batches, settings) = tokens(4).await;
     let restore = databases.restore("place");
     let map = databases.even();
     let writer = claim(&restore, &map, &settings).await;

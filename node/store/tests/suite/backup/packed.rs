@@ -1,7 +1,5 @@
 //! Backups while history is being packed.
 
-use tim_core::feature::Feature;
-
 use super::*;
 use crate::packing::{log_of, pack, say};
 use crate::support::Pair;
@@ -11,7 +9,6 @@ on_every_engine!(snapshot_before_and_after_packing_restores_each_entry_once);
 async fn snapshot_before_and_after_packing_restores_each_entry_once(engine: Engine) {
     let source = Databases::new(engine, 1).await;
     let store = source.found().await;
-    store.features().raise(Feature::PackedHistory.level());
     let database = store.database(&database_name("d0")).unwrap();
     let pair = Pair::new("alice", "bob");
     pair.befriend(&database).await;

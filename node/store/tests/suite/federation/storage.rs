@@ -1,30 +1,36 @@
 //! The usage of other clusters, and retention in signed logs.
 
-use tim_core::feature::FeatureLevel;
-use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{DeviceClass, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{Holders, OWED_FOR_NS, Participant, Payer, StorageQuota, StorageUsage};
 use tim_store::ids::CursorId;
 use tim_store::remote_usage::{self, RemoteRecord};
-use tim_store::{Database, erase, level, owed, retention};
+use tim_store::{Database, erase, owed, retention};
 
 use super::*;
 
 on_every_engine!(
     usage_follows_events_through_upgrade_erasure_expiry_and_removal,
     expired_events_are_relayed_with_proofs_that_erase_nothing_else,
-    older_events_are_counted_as_if_stored_at_level_3,
+    older_events_are_counted_like_new_ones,
     budget_of_an_address_includes_its_signed_copies,
 );
 
-async fn raise_level(cluster: &Cluster) {
-    let [before, after] = [FeatureLevel::BASE, FeatureLevel::SUPPORTED].map(StoredLevel::at);
-    assert!(
-        level::replace(&cluster.site.database, before, after)
-            .await
-            .unwrap()
-    );
+/// Makes the received events those of old data, which name no payer. Their origin, on SQLite, stores them so.
+async fn remove_charges(receiver: &Fresh, origin: &Fresh) {
+    let blob = if receiver.engine == Engine::Postgres {
+        r"'\x"
+    } else {
+        "X'"
+    };
+    let rows = "SELECT group_concat(hex(event) || ':' || hex(header), ' ') FROM tim_signed_event";
+    for row in origin.sql(rows).await.split(' ') {
+        let (event, header) = row.split_once(':').unwrap();
+        let update =
+            format!("UPDATE tim_signed_event SET header = {blob}{header}' WHERE event = {blob}{event}'");
+        receiver.sql(&update).await;
+    }
+    receiver.sql("DELETE FROM tim_remote_usage").await;
 }
 
 pub(crate) async fn usage(database: &Database, payer: Payer) -> u64 {
@@ -64,7 +70,7 @@ fn holders(conversation: Conversation, both: [&User; 2]) -> Holders {
 }
 
 async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine: Engine) {
-    let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
+    let ([alpha, beta, gamma], fresh) = clusters(engine).await;
     let (alice, bob) = users();
     let chat = alpha.befriend(&alice, &beta, &bob).await;
     let both = [&alice, &bob];
@@ -75,13 +81,9 @@ async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine:
     let large = [7; 20_000];
     let before_upgrade = beta.send(&from_bob, Operation::Message, &large).await.mid();
     beta.ship(&alpha, chat, &both).await;
+    remove_charges(&fresh[0], &fresh[1]).await;
     let overdue_ns = now_ns() + 2 * OWED_FOR_NS;
-    assert_eq!(
-        (usage(database, own).await, expire(database, overdue_ns).await),
-        (0, 0)
-    );
 
-    raise_level(&alpha).await;
     beta.send(&from_bob, Operation::Message, &large).await;
     beta.ship(&alpha, chat, &both).await;
     let uncounted = async || {
@@ -146,7 +148,6 @@ async fn usage_follows_events_through_upgrade_erasure_expiry_and_removal(engine:
 async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: Engine) {
     let ([alpha, beta, gamma], _fresh) = clusters(engine).await;
     let (alice, bob) = users();
-    raise_level(&alpha).await;
     let chat = alpha.befriend(&alice, &beta, &bob).await;
     let both = [&alice, &bob];
     let from_alice = Request::direct(&alice, bob.address);
@@ -196,7 +197,6 @@ async fn expired_events_are_relayed_with_proofs_that_erase_nothing_else(engine: 
 async fn expired_event_erases_no_other_of_its_group() {
     let ([alpha, beta, gamma], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
-    raise_level(&alpha).await;
     let chat = alpha.befriend(&alice, &beta, &bob).await;
     let both = [&alice, &bob];
     beta.ship(&gamma, chat, &both).await;
@@ -242,12 +242,11 @@ async fn expired_event_erases_no_other_of_its_group() {
     assert_eq!(bodies(&beta.log(chat).await), [None; 5]);
 }
 
-async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
+async fn older_events_are_counted_like_new_ones(engine: Engine) {
     let ([older, beta, _], fresh) = clusters(engine).await;
     let empty = Fresh::new(Engine::Sqlite).await;
     let newer = Cluster::open(&empty, ALPHA).await;
     let (alice, bob) = users();
-    raise_level(&newer).await;
     let chat = older.befriend(&alice, &beta, &bob).await;
     let both = [&alice, &bob];
     beta.ship(&newer, chat, &both).await;
@@ -287,7 +286,7 @@ async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
     for _ in 0..6 {
         large.push(send(Operation::Message, &vec![7; 900 << 10]).await);
     }
-    raise_level(&older).await;
+    remove_charges(&fresh[0], &fresh[1]).await;
     send(Operation::Revoke(large[0]), b"").await;
     send(Operation::Message, b"charged at once").await;
     let (before, _) = usages().await;
@@ -324,7 +323,6 @@ async fn older_events_are_counted_as_if_stored_at_level_3(engine: Engine) {
 async fn retention_waits_for_exactly_the_hosted_addresses() {
     let ([alpha, beta, _], _fresh) = clusters(Engine::Sqlite).await;
     let (alice, bob) = users();
-    raise_level(&alpha).await;
     let chat = alpha.befriend(&alice, &beta, &bob).await;
     let database = &alpha.site.database;
     for _ in 0..3 {

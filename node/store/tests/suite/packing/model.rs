@@ -10,7 +10,6 @@ use tim_core::conversation::import::{Change, Late, Rules};
 use tim_core::conversation::{
     ConversationBatch, Entry, EntryKind, MemberStateChange, Operation, RoomOperation, Submission,
 };
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, Seq};
 use tim_core::inbox::Visibility;
 use tim_store::budget::{self, CountPosition};
@@ -72,7 +71,6 @@ struct Model {
 
 async fn open(fresh: &Fresh) -> Database {
     let (store, database) = fresh.raw_node();
-    store.features().raise(Feature::PackedHistory.level());
     store.merge_edits_with(|_, edit| Some(edit.clone()));
     migration::prepare(&database).await.unwrap();
     migration::create_fences(&database, &whole("d0")).await.unwrap();
@@ -84,7 +82,7 @@ async fn run(engine: Engine, seed: u64, steps: usize, policy: Policy) {
     let unpacked = Fresh::new(Engine::Sqlite).await;
     let packed = Fresh::new(engine).await;
     let mut model = Model {
-        databases: [open(&unpacked).await, open(&packed).await],
+        databases: [unpacked.node().await, packed.node().await],
         random: StdRng::seed_from_u64(seed),
         seed,
         now_ns: NOW_NS,

@@ -2,8 +2,6 @@
 
 use tim_core::border::sweep::Kind;
 use tim_core::conversation::Operation;
-use tim_core::feature::FeatureLevel;
-use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::{ContentHash, ConversationId, DeviceClass, Seq, Slot};
 use tim_core::mailbox::{self, Context, Limits, MailboxId, Position};
 use tim_core::placement::SLOT_COUNT;
@@ -11,7 +9,7 @@ use tim_federation::{ClusterId, Conversation, OWED_FOR_NS, Payer};
 use tim_store::attachment::{self, Attachment, AttachmentState, Carrier, Quota, Replication, ScanCursor};
 use tim_store::remote_usage::{self, RemoteRecord};
 use tim_store::replication::digest;
-use tim_store::{CursorAdvance, Database, Peer, Removal, Retention, cursor, erase, level, peer, retention};
+use tim_store::{CursorAdvance, Database, Peer, Removal, Retention, cursor, erase, peer, retention};
 
 use super::federation::{self, address};
 use super::{PAIRS, analyze, check_on_empty_tables, reads_too_much, rooms};
@@ -84,8 +82,6 @@ async fn check(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let own = federation::fill(&fresh).await;
     let database = &own.site.database;
-    let [before, after] = [FeatureLevel::BASE, FeatureLevel::SUPPORTED].map(StoredLevel::at);
-    assert!(level::replace(database, before, after).await.unwrap());
     support::migrate_online(database).await;
     rooms::fill(database).await;
     fill(database).await;

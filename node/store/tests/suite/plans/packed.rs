@@ -1,6 +1,5 @@
 //! Packed history.
 
-use tim_core::feature::Feature;
 use tim_core::id::Mid;
 use tim_store::explain::Explained;
 use tim_store::packing::{self, Policy};
@@ -11,7 +10,7 @@ use crate::support::{EPOCH, Fresh, Pair};
 
 /// Packs one conversation that is older than all others, and reads and changes it. Returns the statements.
 pub(crate) async fn pack_and_change(fresh: &Fresh) -> Vec<Explained> {
-    let database = fresh.node_at(Feature::PackedHistory.level().0).await;
+    let database = fresh.node().await;
     let pair = Pair::new("old", "older");
     let mut messages = Vec::from_iter((0..30).map(|_| pair.message(b"text")));
     messages.iter_mut().for_each(|message| message.vouched = true);

@@ -162,9 +162,6 @@ impl Released {
     }
 
     async fn check_lists_move_into_rows(&mut self) {
-        for store in &self.stores {
-            store.features().raise(tim_core::feature::FeatureLevel(5));
-        }
         for id in [BOT_WEBHOOKS_ID, b"invitation codes", b"invitation codes of shop"] {
             let packed = self.read_value(id).await;
             // The first read moves the list.

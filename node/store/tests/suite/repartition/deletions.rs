@@ -1,7 +1,6 @@
 //! Rows are deleted, and created again, while their range is being copied.
 
 use tim_core::conversation::SentMessages;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, Epoch, Term};
 use tim_core::map::HomePlacement;
 use tim_core::placement;
@@ -137,7 +136,6 @@ async fn copy_follows_deletions_at_any_step(engine: Engine) {
     let store = split.node().await;
     let pairs = pairs(10);
     fill(&store, &pairs).await;
-    store.features().raise(FeatureLevel::SUPPORTED);
     let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
     let mut accounts: Vec<AccountId> = pairs.iter().map(|pair| pair.one.clone()).collect();
     accounts.retain(|id| placement::slot(id.as_bytes()) >= HALF);

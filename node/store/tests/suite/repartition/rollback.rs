@@ -134,9 +134,6 @@ async fn rollback_returns_every_write_and_deletion(engine: Engine) {
         .await
         .unwrap()
         .unwrap();
-    let removal = erase::finish_deletion(target, SWITCHED, &deletion.account, DeletedId::Taken);
-    assert_eq!(removal.await.unwrap(), Removal::Copying);
-    assert_eq!(expire(target, NOW_NS).await, 0);
     window.assert_refused_forward(Step::CleanSource).await;
 
     // Any node ends a stalled rollback, and the coordinator's late steps change nothing.

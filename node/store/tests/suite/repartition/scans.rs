@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{NodeName, Term};
 use tim_core::repartition::{Done, Step};
 use tim_store::rotation::{self, RotationStep};
@@ -121,7 +120,6 @@ async fn throttle_notices_the_writes_of_another_node(engine: Engine) {
 async fn copy_does_not_throttle_itself(engine: Engine) {
     let (split, store) = marked(engine, 500).await;
     let target = store.database(&database_name("d1")).unwrap();
-    store.features().raise(FeatureLevel::SUPPORTED);
     rewind::write_as(&store, &NodeName::new("n0").unwrap());
     for database in [&store.database(&database_name("d0")).unwrap(), &target] {
         rewind::register_writer(database, &[]).await.unwrap();

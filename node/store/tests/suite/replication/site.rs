@@ -39,7 +39,6 @@ impl Site {
         let announce = Announce {
             messages: true,
             rooms: true,
-            content: true,
             ..Announce::default()
         };
         let store = Store::announcing(config, announce);

@@ -70,7 +70,7 @@ async fn fill_a_database_of_each_new_level() {
     let schema = steps().len();
     for (level, path) in fixtures().filter(|(_, path)| !path.exists()) {
         let fresh = Fresh::new(Engine::Sqlite).await;
-        let database = announcing(&fresh, true).await;
+        let database = announcing(&fresh).await;
         let raised = level::replace(
             &database,
             StoredLevel::at(FeatureLevel::FLOOR),

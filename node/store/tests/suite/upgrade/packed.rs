@@ -1,6 +1,5 @@
 //! Pins the stored form of blocks.
 
-use tim_core::feature::Feature;
 use tim_store::attachment::{self, MessageState};
 use tim_store::packing::{self, Policy};
 
@@ -19,7 +18,7 @@ fn text(number: usize) -> String {
 }
 
 pub(super) async fn fill(fresh: &Fresh) {
-    let database = fresh.node_at(Feature::PackedHistory.level().0).await;
+    let database = fresh.node().await;
     let pair = pair();
     let mut messages = Vec::from_iter((0..6).map(|number| pair.message(text(number).as_bytes())));
     messages.iter_mut().for_each(|message| message.vouched = true);

@@ -1,6 +1,5 @@
 //! Pins the stored form of push registrations and notices.
 
-use tim_core::feature::FeatureLevel;
 use tim_core::push::{Audience, Provider};
 use tim_store::push;
 
@@ -12,7 +11,7 @@ fn pair() -> Pair {
 }
 
 pub(super) async fn fill(fresh: &Fresh) {
-    let database = with_push(fresh, "d0", FeatureLevel(2)).await;
+    let database = with_push(fresh, "d0").await;
     let pair = pair();
     pair.befriend(&database).await;
     pair.send(&database, 2).await.unwrap();

@@ -1,11 +1,9 @@
 //! Pins the stored form of events, replicas, member registers and owed rows.
 
 use tim_core::conversation::{Operation, Standing};
-use tim_core::feature::FeatureLevel;
-use tim_core::feature::upgrade::StoredLevel;
 use tim_store::ids::CursorId;
 use tim_store::owed::{OwedKind, Subject};
-use tim_store::{account, level, replication, retention, room};
+use tim_store::{account, replication, retention, room};
 
 use super::*;
 use crate::replication::site::{Site, now_ns};
@@ -27,9 +25,6 @@ fn cursor() -> CursorId {
 /// applies retention.
 pub(super) async fn fill(fresh: &Fresh) {
     let site = Site::open(fresh, 1).await.replicating(&[2]);
-    let base = StoredLevel::at(FeatureLevel::BASE);
-    let level = StoredLevel::at(FeatureLevel(2));
-    assert!(level::replace(&site.database, base, level).await.unwrap());
     let pair = pair();
     let room = Room::named("replicated");
     for (sender, peer) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {

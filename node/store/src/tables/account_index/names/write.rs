@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 
 use sea_orm::Value;
-use tim_core::feature::Feature;
 use tim_core::id::{Epoch, Slot};
 
 use super::{Named, Term};
@@ -37,7 +36,6 @@ fn row((slot, subject): (Slot, RowKey), ordinal: i16, term: Term, version: i64) 
 
 pub(crate) fn flags_changes(database: &Database) -> bool {
     database.inner.shared.flags_names.load(Ordering::Relaxed)
-        && database.features().enables(Feature::NameIndex)
 }
 
 /// Replaces the terms of subjects in one range, and clears their flags. Skips those that have changed since
@@ -77,9 +75,6 @@ pub(crate) async fn flag(transaction: &mut Transaction, rows: &[IndexRow]) -> Re
 
 /// Deletes the terms of a subject that has left the account index, given the values of its key.
 pub(crate) async fn delete_terms(transaction: &Transaction, key: Vec<Value>) -> Result<(), StoreError> {
-    if !transaction.database.features().enables(Feature::NameIndex) {
-        return Ok(());
-    }
     let condition = "slot = ? AND subject = ? \
          AND NOT EXISTS (SELECT 1 FROM tim_directory d WHERE d.slot = ? AND d.subject = ?)";
     transaction
