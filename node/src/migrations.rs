@@ -45,7 +45,7 @@ async fn complete(runtime: Arc<Runtime>, name: DatabaseName) {
         .await;
 }
 
-/// Its lease and its position are in `tim_online_migration`, where the nodes of earlier releases expect them.
+/// Its lease and its position are in `tim_online_migration`.
 struct Migration;
 
 impl Job for Migration {

@@ -29,7 +29,7 @@ use tim_proto::peer::v1::{
 use tim_proto::rewind;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
-use tonic::{Code, Request, Response};
+use tonic::{Request, Response};
 
 /// A peer that takes longer is shown as unreachable.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -291,17 +291,14 @@ async fn node_overview(
     leader: bool,
 ) -> (NodeOverview, NodeSummaryReply) {
     let reply = match state {
-        _ if *name == node.name => Ok(own_summary(node)),
-        Some(_) => {
-            let reply = timeout(PEER_TIMEOUT, query(node, name)).await;
-            reply.unwrap_or(Err(Code::DeadlineExceeded))
-        }
-        None => Err(Code::Unavailable),
+        _ if *name == node.name => Some(own_summary(node)),
+        Some(_) => timeout(PEER_TIMEOUT, query(node, name)).await.ok().flatten(),
+        None => None,
     };
     let state = match (&reply, state.unwrap_or(MemberState::Joining)) {
-        (Ok(reply), MemberState::Serving) if !reply.ready => "notReady",
-        (Ok(_) | Err(Code::Unimplemented), state) => status::state_word(state),
-        (Err(_), _) => "unreachable",
+        (Some(reply), MemberState::Serving) if !reply.ready => "notReady",
+        (Some(_), state) => status::state_word(state),
+        (None, _) => "unreachable",
     };
     let diagnose = |problem: NodeProblem| Diagnosis::new(problem.code, problem.detail);
     let advise = |notice: Advice| Diagnosis::new(notice.code, notice.detail);
@@ -309,7 +306,7 @@ async fn node_overview(
         name: name.to_string(),
         state,
         leader,
-        summary: reply.clone().ok().map(|reply| NodeSummary {
+        summary: reply.clone().map(|reply| NodeSummary {
             version: reply.version,
             sessions: reply.n_sessions,
             messages_per_second: reply.messages_per_second,
@@ -340,11 +337,11 @@ fn slow_request(request: SlowRequest) -> SlowRequestOverview {
 }
 
 #[tim_macros::boxed]
-pub(crate) async fn query(node: &Layers, peer: &NodeName) -> Result<NodeSummaryReply, Code> {
+pub(crate) async fn query(node: &Layers, peer: &NodeName) -> Option<NodeSummaryReply> {
     let link = node.peers.links().link(peer).await;
-    let mut client = link.map_err(|_| Code::Unavailable)?.overview();
+    let mut client = link.ok()?.overview();
     let reply = client.node_summary(NodeSummaryRequest {}).await;
-    reply.map(Response::into_inner).map_err(|status| status.code())
+    reply.ok().map(Response::into_inner)
 }
 
 fn latest_repartition(node: &Layers) -> Option<RepartitionOverview> {

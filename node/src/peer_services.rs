@@ -105,7 +105,6 @@ impl Exchange for Services {
     }
 }
 
-// The stream and the calls of older nodes share these. `None` is a malformed request.
 impl Services {
     /// Handles a request of the stream, and returns the pending reply if it is a lookup.
     fn receive(
@@ -137,6 +136,7 @@ impl Services {
         None
     }
 
+    /// Returns `None` if the request is malformed.
     fn receive_deliveries(&self, request: peer::DeliverRequest) -> Option<()> {
         let sent_ms = request.sent_unix_millis;
         let (pushes, traces) = convert::pushes(request)?;
@@ -145,18 +145,14 @@ impl Services {
         Some(())
     }
 
-    /// Returns the sessions that are not on this node.
-    fn receive_relayed(&self, request: peer::RelayRequest) -> Option<Vec<u64>> {
-        let mut gone_sessions = Vec::new();
+    /// Returns `None` if the request is malformed.
+    fn receive_relayed(&self, request: peer::RelayRequest) -> Option<()> {
         for entry in request.entries {
             let to = relays::recipients(&entry)?;
-            let gone = self
-                .service
-                .runtime
-                .post_to(&to, &Arc::new(relays::relayed(entry)?));
-            gone_sessions.extend(gone.into_iter().map(|session| session.0));
+            let relayed = Arc::new(relays::relayed(entry)?);
+            self.service.runtime.post_to(&to, &relayed);
         }
-        Some(gone_sessions)
+        Some(())
     }
 
     fn log_out(&self, request: peer::EndSessionsRequest) {
@@ -319,40 +315,6 @@ impl Passwords for Services {
 
 #[tim_macros::boxed_impl]
 impl Delivery for Services {
-    async fn deliver(
-        &self,
-        request: Request<peer::DeliverRequest>,
-    ) -> Result<Response<peer::DeliverReply>, Status> {
-        caller(&request)?;
-        let request = request.into_inner();
-        let addressed = request.pushes.iter().filter(|push| push.fan_out.is_none());
-        let mut gone_sessions: Vec<u64> = addressed.map(|push| push.session).collect();
-        gone_sessions.retain(|session| !self.sessions.contains(SessionId(*session)));
-        self.receive_deliveries(request).ok_or_else(malformed)?;
-        Ok(Response::new(peer::DeliverReply {
-            gone_sessions,
-            overloaded: false,
-        }))
-    }
-
-    async fn relay(
-        &self,
-        request: Request<peer::RelayRequest>,
-    ) -> Result<Response<peer::RelayReply>, Status> {
-        caller(&request)?;
-        let gone_sessions = self.receive_relayed(request.into_inner()).ok_or_else(malformed)?;
-        Ok(Response::new(peer::RelayReply { gone_sessions }))
-    }
-
-    async fn end_sessions(
-        &self,
-        request: Request<peer::EndSessionsRequest>,
-    ) -> Result<Response<peer::EndSessionsReply>, Status> {
-        caller(&request)?;
-        self.log_out(request.into_inner());
-        Ok(Response::new(peer::EndSessionsReply {}))
-    }
-
     async fn ask_sessions(
         &self,
         request: Request<peer::AskSessionsRequest>,

@@ -83,7 +83,6 @@ impl Driver<'_> {
                 Some(event) = self.effects.next() => self.handle(event),
                 Some((peer, update)) = self.subscriptions.next() => match update {
                     Update::Reports(reports) => self.reports.receive(peer, reports),
-                    Update::Outdated => self.reports.set_outdated(peer),
                     Update::Disconnected => {}
                 },
                 () = sleep(Duration::from_millis(wait_ms.min(CHECK_INTERVAL_MS))) => self.handle(Event::Timer),

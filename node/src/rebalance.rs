@@ -25,7 +25,7 @@ use tim_proto::peer::v1::{SessionLoadReply, SessionLoadRequest, ShedRequest};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::transport::Channel;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between surveys while there is nothing to do.
@@ -189,11 +189,8 @@ impl Rebalancing {
         let call = async {
             let link = self.runtime.peers.links().link(peer).await;
             let client = link.map_err(|_| Obstacle::Unreachable)?.overview();
-            match send(client).await {
-                Ok(response) => Ok(response.into_inner()),
-                Err(status) if status.code() == Code::Unimplemented => Err(Obstacle::Outdated),
-                Err(_) => Err(Obstacle::Unreachable),
-            }
+            let response = send(client).await.map_err(|_| Obstacle::Unreachable)?;
+            Ok(response.into_inner())
         };
         timeout(limit, Box::pin(call))
             .await

@@ -97,8 +97,8 @@ async fn obstacles(node: &Layers, settings: &[u32]) -> Vec<String> {
 
 async fn obstacle(node: &Layers, peer: &NodeName, settings: &[u32]) -> Option<String> {
     match timeout(PEER_TIMEOUT, overview::query(node, peer)).await {
-        Ok(Ok(reply)) if settings.iter().all(|number| reply.protections.contains(number)) => None,
-        Ok(Ok(reply)) => Some(format!(
+        Ok(Some(reply)) if settings.iter().all(|number| reply.protections.contains(number)) => None,
+        Ok(Some(reply)) => Some(format!(
             "node {peer} (version {}) does not report all of them",
             reply.version
         )),

@@ -10,7 +10,6 @@ use tim_catalogue::{Report, node as causes};
 use tim_cluster::control::OutageDetector;
 use tim_cluster::links::Handshaker;
 use tim_cluster::membership::{MemberState, Members, MembershipEvent};
-use tim_core::feature::{Feature, FeatureLevel};
 use tim_core::journal::Update;
 use tim_core::slots::Slots;
 use tim_node_runtime::clock;
@@ -22,8 +21,6 @@ use tokio::sync::mpsc;
 
 /// How often the clock, the certificate and the control group are checked.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// How often the feature level is checked until it is the highest that this build supports.
-const LEVEL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a clock jump is reported.
 const CLOCK_SHOWN: Duration = Duration::from_secs(60);
 /// Interval between confirmations of the recorded time. Jitter staggers the nodes.
@@ -39,32 +36,24 @@ pub(crate) async fn members(node: Arc<Layers>) {
     let mut cutoffs = node.cutoffs.subscribe();
     loop {
         let present = members.borrow_and_update().clone();
-        let level = node.databases.store().features().level();
-        view_of(&node, &present, level);
-        node.engine.post(Input::Level(level));
+        view_of(&node, &present);
         tokio::select! {
             changed = members.changed() => if changed.is_err() {
                 return;
             },
             Ok(()) = cutoffs.changed() => {}
-            () = tokio::time::sleep(LEVEL_INTERVAL), if level < FeatureLevel::SUPPORTED => {}
         }
     }
 }
 
-fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
+fn view_of(node: &Layers, members: &Members) {
     let known = members.clone();
     node.peers.keep_only(|name| known.get(name).is_some());
     node.streams.keep_only(|name| known.get(name).is_some());
     let before = node.view.load_full();
     let connections = node.config.storage.connections_per_node(members.nodes().len());
     node.databases.limit_connections(connections);
-    let view = members
-        .view()
-        .clone()
-        .with_cutoffs(node.cutoffs.borrow().clone())
-        .with_grouped_homes(level.enables(Feature::GroupedHomes))
-        .with_weighted_homes(level.enables(Feature::WeightedHomes));
+    let view = members.view().clone().with_cutoffs(node.cutoffs.borrow().clone());
     let view = Arc::new(view);
     if before == view {
         return;
@@ -76,9 +65,6 @@ fn view_of(node: &Layers, members: &Members, level: FeatureLevel) {
         return;
     }
     node.streams.view_changed(view);
-    if !node.journal.is_active() {
-        node.sessions.dispatcher.lock().search(&Slots::all());
-    }
 }
 
 /// Passes the journals' updates to the repair of lost deliveries.

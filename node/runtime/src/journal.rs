@@ -15,7 +15,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
-use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_core::journal::{Reader, Update};
 use tim_core::map::PartitionMap;
@@ -65,11 +64,6 @@ impl Journal {
             followers: watch::Sender::default(),
             is_urgent: AtomicBool::new(false),
         })
-    }
-
-    /// Returns whether the feature level has journals.
-    pub fn is_active(&self) -> bool {
-        self.databases.store().features().enables(Feature::Journal)
     }
 
     /// Passes each database's later updates to `listener`, in order. It must not block. A database that gains
@@ -184,10 +178,6 @@ impl Journal {
             let waiters = follower.demand.next(poll_at).await;
             let began = clock::now();
             poll_at = began.plus_ms(POLL_MS);
-            if !self.is_active() {
-                reader = Reader::default();
-                continue;
-            }
             let mut read = pin!(self.read(&name, &mut reader, &mut map));
             let in_time = timeout(STALLED_AFTER, read.as_mut()).await;
             follower.demand.set_stalled(in_time.is_err());

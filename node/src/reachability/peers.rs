@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::WatchStream;
-use tonic::{Code, Status};
+use tonic::Status;
 
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// A link counts as broken this long after gossip would have removed a failed peer.
@@ -29,8 +29,6 @@ pub(crate) type ReportStream = BoxStream<'static, Result<proto::CutoffReports, S
 /// The news from one peer's stream.
 pub(super) enum Update {
     Reports(Vec<Report>),
-    /// The peer runs a version without reports.
-    Outdated,
     Disconnected,
 }
 
@@ -142,14 +140,8 @@ async fn subscribe(links: Links, peer: NodeName, updates: Updates) {
 #[tim_macros::boxed]
 async fn receive(links: &Links, peer: &NodeName, updates: &Updates) -> Option<()> {
     let link = links.link(peer).await.ok()?;
-    let mut stream = match link.overview().watch_cutoffs(proto::WatchCutoffsRequest {}).await {
-        Err(status) if status.code() == Code::Unimplemented => {
-            updates.send((peer.clone(), Update::Outdated)).await.ok()?;
-            link.closed().await;
-            return None;
-        }
-        response => response.ok()?.into_inner(),
-    };
+    let response = link.overview().watch_cutoffs(proto::WatchCutoffsRequest {}).await;
+    let mut stream = response.ok()?.into_inner();
     loop {
         let message = stream.message().await.ok()??;
         let reports = message.reports.into_iter().filter_map(decode).collect();

@@ -36,7 +36,6 @@ pub(super) fn waiting(node: &NodeName, obstacle: Obstacle) -> Report {
     let reason = match obstacle {
         Obstacle::NotServing => "is starting, draining or not ready",
         Obstacle::Unreachable => "does not respond",
-        Obstacle::Outdated => "runs a release before 0.5.0",
         Obstacle::RefusesLogins => "is refusing logins",
         Obstacle::Full => "is near its connection limit",
     };

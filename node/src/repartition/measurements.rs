@@ -88,7 +88,7 @@ impl Measurements {
 }
 
 /// Returns the name of the setting with a repartition's measurements. Concurrent ones have different
-/// sources, and the nodes of earlier releases read only the plain name.
+/// sources.
 fn setting(held: &Repartition) -> String {
     match held.options.others_max {
         0 => SETTING.to_owned(),

@@ -104,7 +104,7 @@ pub(crate) async fn estimate(
     let start = start_of(runtime, plan, &request);
     let checks = async {
         if is_new_database {
-            check_level(runtime, &Command::Start(start.clone()))
+            Ok(())
         } else {
             check_start(runtime, &view.state, &start).await
         }
@@ -197,23 +197,7 @@ async fn check_start(runtime: &Runtime, state: &ControlState, start: &Start) -> 
         &peers,
         &start.plan,
     )
-    .await?;
-    check_level(runtime, &Command::Start(start.clone()))
-}
-
-/// Refuses a command that some node may not understand.
-fn check_level(runtime: &Runtime, command: &Command) -> Result<(), Report> {
-    let active = runtime.databases.store().features().level();
-    match command.required_feature() {
-        Some(feature) if !active.enables(feature) => {
-            let observed = format!(
-                "the request needs feature level {}; the cluster is at {active}",
-                feature.level()
-            );
-            Err(Report::new(&causes::FEATURE_LEVEL_TOO_LOW, observed))
-        }
-        _ => Ok(()),
-    }
+    .await
 }
 
 /// Returns the target database if it is open on this node. An undeclared name may be misspelt, or its
@@ -276,15 +260,7 @@ pub(crate) async fn update(
         operation: operation.clone(),
         settings,
     };
-    // Above this level even unchanged settings are proposed, because this node may not have applied the last
-    // update yet.
-    if let Err(report) = check_level(runtime, &command) {
-        return if settings == Settings::default() && settings == held {
-            Ok(())
-        } else {
-            Err(report)
-        };
-    }
+    // Even unchanged settings are proposed, because this node may not have applied the last update yet.
     propose(control, command).await?;
     applied(control, &operation, |held| held.settings == settings).await;
     Ok(())

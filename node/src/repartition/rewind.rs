@@ -7,7 +7,6 @@ use std::time::Duration;
 use tim_catalogue::{Report, storage};
 use tim_cluster::control::ProposeError;
 use tim_core::control::{Command, ControlState, Repartition};
-use tim_core::feature::Feature;
 use tim_core::id::{DatabaseName, Term};
 use tim_core::map::PartitionMap;
 use tim_core::repartition::rewound::outcome;
@@ -75,7 +74,7 @@ pub(super) fn duty(store: &Store, running: &Repartition) -> Duty {
             .any(|name| store.high_water_mark_of(name).epoch() < epoch);
     match summary.latest() {
         _ if began >= epoch => Duty::Coordinate,
-        _ if is_involved || !store.features().enables(Feature::RewindRecords) => Duty::Recover,
+        _ if is_involved => Duty::Recover,
         None if summary.repair.is_pending() => Duty::Wait,
         None => Duty::Recover,
         Some(_) if is_behind => Duty::Wait,

@@ -12,7 +12,6 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tim_cluster::control::ControlStatus;
 use tim_cluster::links::{CALL_TIMEOUT, Links};
-use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
@@ -167,15 +166,6 @@ impl Coordinator {
 
     /// Describes why the key cannot be required yet.
     async fn obstacle(&self, newest: KeyTag) -> Option<String> {
-        if !self
-            .runtime
-            .databases
-            .store()
-            .features()
-            .enables(Feature::Privacy)
-        {
-            return Some(format!("waiting for feature level {}", Feature::Privacy.level()));
-        }
         let members = self.runtime.members.borrow().clone();
         let peers = members.nodes().keys().filter(|name| **name != self.runtime.name);
         let queries = peers.map(|name| async move {

@@ -31,7 +31,7 @@ pub enum Relayed {
     Typing(Bytes, i64),
 }
 
-/// The sessions of one node that get some content. Only [`Self::Sessions`] may be sent below feature level 4.
+/// The sessions of one node that get some content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Recipients {
     /// The result of a lookup.
@@ -96,9 +96,6 @@ impl Relayed {
     }
 }
 
-/// Up to this many sessions each get their own copy, which every version understands. More share one copy.
-const TOLD_ALONE_MAX: usize = 16;
-
 /// Encodes transient content with its recipients.
 #[must_use]
 pub fn relay_request(relayed: Vec<(Recipients, Arc<Relayed>)>) -> peer::RelayRequest {
@@ -106,18 +103,13 @@ pub fn relay_request(relayed: Vec<(Recipients, Arc<Relayed>)>) -> peer::RelayReq
     for (to, relayed) in relayed {
         match to {
             Recipients::Sessions(sessions) => {
-                let together = match sessions.len() {
-                    ..=TOLD_ALONE_MAX => 1,
-                    count => count,
-                };
-                entries.extend(sessions.chunks(together).filter_map(|sessions| {
-                    let (first, more) = sessions.split_first()?;
-                    Some(peer::RelayEntry {
+                if let Some((first, more)) = sessions.split_first() {
+                    entries.push(peer::RelayEntry {
                         session: first.0,
                         more_sessions: more.iter().map(|session| session.0).collect(),
                         ..relay_entry(&relayed)
-                    })
-                }));
+                    });
+                }
             }
             Recipients::Accounts(accounts) if accounts.is_empty() => {}
             Recipients::Accounts(accounts) => entries.push(peer::RelayEntry {
@@ -231,7 +223,7 @@ mod tests {
             (request.entries.len(), sessions.sum::<usize>())
         };
         assert_eq!(told(0), (0, 0));
-        assert_eq!(told(16), (16, 16), "as an older node understands it");
+        assert_eq!(told(2), (1, 2));
         assert_eq!(told(100_000), (1, 100_000));
     }
 }

@@ -16,8 +16,7 @@ const LOSS_GRACE: Duration = Duration::from_secs(5);
 /// The same when a start or an election may still be in progress. Only time distinguishes a late voter from a
 /// lost one.
 const START_GRACE: Duration = Duration::from_secs(120);
-/// The report when the quorum is not lost. `tim status` recognises it by this text, which older nodes also
-/// send.
+/// The report when the quorum is not lost. `tim status` recognises it by this text.
 const NO_ELECTION: &str = "no leader is known to this node";
 
 /// One node's history of the control group's leadership.

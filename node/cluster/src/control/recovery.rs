@@ -83,7 +83,7 @@ pub(super) async fn survey(shared: &Shared) -> Survey {
         newest: ControlView::clone(&shared.view()),
     };
     for reply in replies.into_iter().flatten() {
-        // An older node sends no report, as if it had not responded.
+        // A report that does not decode counts as no response.
         survey.reports.extend(decode::<MemberReport>(&reply.member).ok());
         let Ok(state) = decode(&reply.state) else {
             continue;

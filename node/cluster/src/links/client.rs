@@ -60,11 +60,8 @@ impl Link {
     /// Queries the peer's feature levels and data centre; `None` if the call fails.
     pub async fn features(&self) -> Option<FeaturesReply> {
         let mut client = LinkClient::new(self.channel.clone());
-        match client.features(FeaturesRequest {}).await {
-            Ok(reply) => Some(reply.into_inner()),
-            Err(status) if status.code() == Code::Unimplemented => Some(FeaturesReply::default()),
-            Err(_) => None,
-        }
+        let reply = client.features(FeaturesRequest {}).await.ok()?;
+        Some(reply.into_inner())
     }
 
     /// Queries which feature levels the peer agrees to; `None` if the call fails.

@@ -23,29 +23,13 @@ struct Sessions;
 
 #[tonic::async_trait]
 impl Delivery for Sessions {
-    async fn deliver(
-        &self,
-        _: Request<peer::DeliverRequest>,
-    ) -> Result<Response<peer::DeliverReply>, Status> {
-        Ok(Response::new(peer::DeliverReply {
-            overloaded: true,
-            ..Default::default()
-        }))
-    }
-    async fn relay(&self, _: Request<peer::RelayRequest>) -> Result<Response<peer::RelayReply>, Status> {
-        Ok(Response::new(peer::RelayReply::default()))
-    }
-    async fn end_sessions(
-        &self,
-        _: Request<peer::EndSessionsRequest>,
-    ) -> Result<Response<peer::EndSessionsReply>, Status> {
-        Ok(Response::new(peer::EndSessionsReply::default()))
-    }
     async fn ask_sessions(
         &self,
         _: Request<peer::AskSessionsRequest>,
     ) -> Result<Response<peer::AskSessionsReply>, Status> {
-        Ok(Response::new(peer::AskSessionsReply::default()))
+        Ok(Response::new(peer::AskSessionsReply {
+            gone_sessions: vec![7],
+        }))
     }
     async fn end_account(
         &self,
@@ -152,10 +136,10 @@ async fn a_node_of_the_cluster_calls_another_over_one_link() {
     assert_eq!(one.peer(), two.peer());
     let reply = one
         .delivery()
-        .deliver(peer::DeliverRequest::default())
+        .ask_sessions(peer::AskSessionsRequest::default())
         .await
         .unwrap();
-    assert!(reply.get_ref().overloaded);
+    assert_eq!(reply.get_ref().gone_sessions, [7]);
     assert!(matches!(
         links.link(&name("chat-9")).await,
         Err(LinkError::Unknown { .. })
@@ -187,13 +171,13 @@ async fn unimplemented_call_keeps_the_link_open() {
     let mut delivery = link.delivery();
     let (unknown, known) = tokio::join!(
         passwords.is_remembered(peer::IsRememberedRequest::default()),
-        delivery.deliver(peer::DeliverRequest::default()),
+        delivery.ask_sessions(peer::AskSessionsRequest::default()),
     );
     assert_eq!(unknown.unwrap_err().code(), Code::Unimplemented);
-    assert!(known.unwrap().into_inner().overloaded);
+    assert_eq!(known.unwrap().into_inner().gone_sessions, [7]);
     assert!(!link.is_closed());
-    let deliver = delivery.deliver(peer::DeliverRequest::default()).await;
-    assert!(deliver.unwrap().into_inner().overloaded, "as before");
+    let again = delivery.ask_sessions(peer::AskSessionsRequest::default()).await;
+    assert_eq!(again.unwrap().into_inner().gone_sessions, [7]);
 }
 
 #[tokio::test]
@@ -210,7 +194,7 @@ async fn node_with_another_secret_is_refused_on_every_call() {
         .unwrap();
     let mut delivery = peer::delivery_client::DeliveryClient::new(channel.clone());
     let refused = delivery
-        .deliver(peer::DeliverRequest::default())
+        .ask_sessions(peer::AskSessionsRequest::default())
         .await
         .unwrap_err();
     assert_eq!(
@@ -243,7 +227,7 @@ async fn an_operator_calls_node_control_and_nothing_else() {
     assert_eq!(status.code(), Code::Unimplemented);
     let mut delivery = peer::delivery_client::DeliveryClient::new(channel);
     let refused = delivery
-        .deliver(peer::DeliverRequest::default())
+        .ask_sessions(peer::AskSessionsRequest::default())
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
@@ -280,7 +264,7 @@ async fn expired_certificate_blocks_only_new_links() {
         .unwrap();
     assert!(served.trust.status().expired);
     link.delivery()
-        .relay(peer::RelayRequest::default())
+        .ask_sessions(peer::AskSessionsRequest::default())
         .await
         .unwrap();
 

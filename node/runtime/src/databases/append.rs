@@ -6,7 +6,6 @@ use tim_catalogue::Cause;
 use tim_core::conversation::{
     BatchResult, ConversationBatch, ConversationOutcome, MemberCursor, Operation, Verdict,
 };
-use tim_core::feature::Feature;
 use tim_core::home::Load;
 use tim_core::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
 use tim_store::{AppendTime, StoreError, append, batch_result, load};
@@ -113,9 +112,7 @@ impl Databases {
         let mut result = self.registry.watch_batch("commit", commit).await;
         let cause = result.as_ref().err().map(StoreError::cause);
         // A retry would keep the senders waiting until an administrator frees space.
-        if matches!(result, Err(StoreError::DiskFull { .. }))
-            && self.store.features().enables(Feature::DiskFullRefusal)
-        {
+        if matches!(result, Err(StoreError::DiskFull { .. })) {
             let refused = append::refuse_for_full_disk(&database, &conversations).await;
             return (batch_result(refused), cause);
         }

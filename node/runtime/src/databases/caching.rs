@@ -3,7 +3,6 @@
 use super::Databases;
 use crate::change_feed::Changes;
 use std::time::Duration;
-use tim_core::feature::Feature;
 use tim_core::id::DatabaseName;
 use tim_core::journal::CacheVersion;
 
@@ -11,19 +10,16 @@ use tim_core::journal::CacheVersion;
 const GATHER_MAX: Duration = Duration::from_millis(25);
 
 impl Databases {
-    /// Returns the cache version for rows that are read from now on, or `None` while the caches are off.
-    pub(crate) fn cache_version(&self) -> Option<CacheVersion> {
-        self.store.features().enables(Feature::Journal).then(|| {
-            // Locked first, so that the index never goes back to an older map.
-            let mut index = self.index.write();
-            index.cache_version(&self.map(), self.rewind_epoch())
-        })
+    /// Returns the cache version for rows that are read from now on.
+    pub(crate) fn cache_version(&self) -> CacheVersion {
+        // Locked first, so that the index never goes back to an older map.
+        let mut index = self.index.write();
+        index.cache_version(&self.map(), self.rewind_epoch())
     }
 
     /// Returns what the journals have shown since a request began.
-    pub(crate) fn changes_before(&self, request: Option<CacheVersion>) -> Changes<'_> {
-        let cache_versions = request.zip(self.cache_version());
-        Changes(cache_versions.map(|(request, cache_version)| (&self.index, request, cache_version)))
+    pub(crate) fn changes_before(&self, request: CacheVersion) -> Changes<'_> {
+        Changes(Some((&self.index, request, self.cache_version())))
     }
 
     /// Returns the changes for a request that fills caches, but reads no journal to use them.

@@ -7,7 +7,6 @@ use tim_core::conversation::{
     ConversationBatch, ConversationOutcome, KnownEntry, Operation, RoomBody as _, RoomMute, RoomOperation,
     Submission, Verdict,
 };
-use tim_core::feature::Feature;
 use tim_core::id::ConversationId;
 use tim_wire::extension::message::ATTACHMENT;
 
@@ -30,11 +29,8 @@ fn may_have_attachment(body: &[u8]) -> bool {
 }
 
 impl Databases {
-    /// Queues a `changed` event, unless the feature level rules events out.
+    /// Queues a `changed` event.
     pub fn queue_change(&self, conversation: ConversationId, change: Change) {
-        if !self.store.features().enables(Feature::Messenger) {
-            return;
-        }
         let absorb = |queued: &mut Change| queued.absorb(change, AFFECTED_MAX);
         if self.changes.push(conversation, absorb) != Some(true) {
             self.changes_dropped.fetch_add(1, Ordering::Relaxed);
@@ -82,7 +78,6 @@ impl Databases {
                 if (submission.replicated.is_some() || submission.federated.is_some())
                     && entry.kind.is_message()
                     && may_have_attachment(&entry.body)
-                    && self.store.features().enables(Feature::ReplicatedAttachments)
                 {
                     self.attachment_arrivals
                         .push((submission.conversation, entry.seq), |()| ());

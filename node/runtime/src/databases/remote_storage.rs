@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_core::feature::Feature;
 use tim_core::id::{ConversationId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_federation::{
@@ -150,11 +149,6 @@ forward! {
 }
 
 impl Databases {
-    /// Returns whether usage is recorded and quotas are enforced.
-    pub fn counts_remote_storage(&self) -> bool {
-        self.store.features().enables(Feature::FederatedStorage)
-    }
-
     /// Reserves space for data of another cluster. Content cannot use the last sixteenth of a quota.
     ///
     /// It fails if the node has not measured the usage yet.
@@ -166,7 +160,6 @@ impl Databases {
         is_content: bool,
     ) -> Result<Result<Reservation, Full>, Report> {
         let storage = &self.remote_storage;
-        let bytes = if self.counts_remote_storage() { bytes } else { 0 };
         if bytes > 0 {
             let mut usage = storage.usage();
             let measured = async { usage.wait_for(Option::is_some).await.is_ok() };
@@ -195,7 +188,7 @@ impl Databases {
         payer: Payer,
         bytes: u64,
     ) -> Result<(), Report> {
-        let Some(first) = records.first().filter(|_| self.counts_remote_storage()) else {
+        let Some(first) = records.first() else {
             return Ok(());
         };
         let charges = self

@@ -1,6 +1,5 @@
-//! The stream that carries deliveries and lookups to one peer, and the calls that replace it for older nodes.
+//! The stream that carries deliveries and lookups to one peer.
 
-use super::ToPeer;
 use super::context::PeerContext;
 use super::stream::Stream;
 use crate::engine::{Engine, Input};
@@ -8,7 +7,7 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tim_cluster::links::{CALL_TIMEOUT, Link};
+use tim_cluster::links::CALL_TIMEOUT;
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, NodeName, ViewHash};
 use tim_peer::presence;
@@ -16,7 +15,6 @@ use tim_proto::peer::v1::exchange_request::Request;
 use tim_proto::peer::v1::{ExchangeReply, ExchangeRequest};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Code;
 
 /// Most lookups in flight on one stream. Further ones fail, so a slow presence store never delays deliveries.
 pub const LOOKUPS_MAX: usize = 1_024;
@@ -24,17 +22,16 @@ pub const LOOKUPS_MAX: usize = 1_024;
 /// write.
 const STREAM_QUEUE: usize = 8;
 
-/// How requests reach the peer.
-pub(super) enum Transport {
-    Stream(Stream<ExchangeRequest>, Arc<Lookups>),
-    /// The peer has no stream. Lookups go to the queue of presence calls.
-    Calls(Box<Link>, mpsc::Sender<ToPeer>),
+/// The open stream to a peer.
+pub(super) struct Transport {
+    stream: Stream<ExchangeRequest>,
+    lookups: Arc<Lookups>,
 }
 
 impl Transport {
     /// Returns `None` if the peer is unreachable.
     #[crate::boxed]
-    pub(super) async fn open(way: &PeerContext, presence: &mpsc::Sender<ToPeer>) -> Option<Self> {
+    pub(super) async fn open(way: &PeerContext) -> Option<Self> {
         let link = way.links.link(&way.to).await.ok()?;
         let (requests, receiver) = mpsc::channel(STREAM_QUEUE);
         let opened = link.exchange().carry(ReceiverStream::new(receiver)).await;
@@ -42,10 +39,8 @@ impl Transport {
             Ok(replies) => {
                 let lookups = Arc::new(Lookups::new(way.engine.clone(), way.to.clone()));
                 let answers = tokio::spawn(read_replies(replies.into_inner(), Arc::clone(&lookups)));
-                Some(Self::Stream(Stream { requests, answers }, lookups))
-            }
-            Err(status) if status.code() == Code::Unimplemented => {
-                Some(Self::Calls(Box::new(link), presence.clone()))
+                let stream = Stream { requests, answers };
+                Some(Self { stream, lookups })
             }
             Err(status) => {
                 tracing::debug!(peer = %way.to, %status, "the delivery stream did not open");
@@ -54,63 +49,30 @@ impl Transport {
         }
     }
 
-    /// Whether it must be opened again. A new connection may lead to an upgraded node.
+    /// Whether it must be opened again.
     pub(super) fn is_over(&self) -> bool {
-        match self {
-            Self::Stream(stream, _) => stream.is_over(),
-            Self::Calls(link, _) => link.is_closed(),
-        }
+        self.stream.is_over()
     }
 
     /// Sends a request without a reply. One that cannot be sent within [`CALL_TIMEOUT`] is dropped.
     pub(super) async fn send(&mut self, to: &NodeName, request: Request) {
-        let sent = match self {
-            Self::Stream(stream, _) => write(stream, 0, request).await,
-            Self::Calls(link, _) => call(link, request).await,
-        };
-        if !sent {
+        if !self.write(0, request).await {
             tracing::debug!(peer = %to, "a delivery did not arrive");
         }
     }
 
     /// Sends a lookup. The engine gets exactly one response or failure for it.
-    pub(super) async fn look_up(
-        &mut self,
-        way: &PeerContext,
-        id: u64,
-        view: ViewHash,
-        accounts: Vec<AccountId>,
-    ) {
-        match self {
-            Self::Stream(stream, lookups) => {
-                let request = Request::Lookup(presence::lookup_request(view, &accounts));
-                if lookups.begin(id) && !write(stream, id, request).await {
-                    lookups.end(ExchangeReply { id, lookup: None });
-                }
-            }
-            Self::Calls(_, calls) => {
-                let lookup = ToPeer::Engine(PeerMessage::Lookup(id, view, accounts), Vec::new());
-                if calls.try_send(lookup).is_err() {
-                    lookup_failed(&way.engine, &way.to, id);
-                }
-            }
+    pub(super) async fn look_up(&mut self, id: u64, view: ViewHash, accounts: &[AccountId]) {
+        let request = Request::Lookup(presence::lookup_request(view, accounts));
+        if self.lookups.begin(id) && !self.write(id, request).await {
+            self.lookups.end(ExchangeReply { id, lookup: None });
         }
     }
-}
 
-async fn write(stream: &mut Stream<ExchangeRequest>, id: u64, request: Request) -> bool {
-    let request = Some(request);
-    let sent = stream.send(ExchangeRequest { request, id });
-    tokio::time::timeout(CALL_TIMEOUT, sent).await.unwrap_or(false)
-}
-
-#[crate::boxed]
-async fn call(link: &Link, request: Request) -> bool {
-    match request {
-        Request::Deliver(request) => link.delivery().deliver(request).await.is_ok(),
-        Request::Relay(request) => link.delivery().relay(request).await.is_ok(),
-        Request::EndSessions(request) => link.delivery().end_sessions(request).await.is_ok(),
-        Request::Lookup(_) => false,
+    async fn write(&mut self, id: u64, request: Request) -> bool {
+        let request = Some(request);
+        let sent = self.stream.send(ExchangeRequest { request, id });
+        tokio::time::timeout(CALL_TIMEOUT, sent).await.unwrap_or(false)
     }
 }
 
@@ -128,7 +90,7 @@ pub(super) fn lookup_failed(engine: &Engine, to: &NodeName, id: u64) {
 }
 
 /// The lookups in flight on one stream. Those that remain when it is dropped fail.
-pub(super) struct Lookups {
+struct Lookups {
     engine: Engine,
     to: NodeName,
     ids: Mutex<BTreeSet<u64>>,

@@ -238,7 +238,6 @@ impl Peers {
         tokio::spawn(send_tasks::carry_deliveries(
             link.clone(),
             Batches::new(deliveries_queue, Some(hints_queue), &self.is_busy),
-            queues.presence.clone(),
             relayed,
         ));
         tokio::spawn(send_tasks::carry_replication(link.clone(), replication_queue));
@@ -315,7 +314,6 @@ impl Peers {
             until_ms: match ending {
                 Ending::LoggedOut => 0,
                 Ending::Blocked { until_ms } => until_ms,
-                // A node of the previous version treats this as a permanent block.
                 Ending::Deleted => i64::MAX,
             },
             log_out_only: ending == Ending::LoggedOut,

@@ -30,7 +30,6 @@ const REPLICATED_AT_ONCE: usize = 2_000;
 pub(super) async fn carry_deliveries(
     way: PeerContext,
     mut queue: Batches<ToPeer>,
-    presence: mpsc::Sender<ToPeer>,
     waiting_bytes: Arc<Backlog>,
 ) {
     let mut transport: Option<Transport> = None;
@@ -39,7 +38,7 @@ pub(super) async fn carry_deliveries(
         let since = Instant::now();
         let sent_unix_millis = clock::wall_ms();
         if transport.as_ref().is_none_or(Transport::is_over) {
-            transport = Transport::open(&way, &presence).await;
+            transport = Transport::open(&way).await;
         }
         let mut delivered = Vec::new();
         let mut relayed = Vec::new();
@@ -57,7 +56,7 @@ pub(super) async fn carry_deliveries(
                     sessions.extend(ended.into_iter().map(|session| session.0));
                 }
                 ToPeer::Engine(PeerMessage::Lookup(id, view, accounts), _) => match &mut transport {
-                    Some(transport) => transport.look_up(&way, id, view, accounts).await,
+                    Some(transport) => transport.look_up(id, view, &accounts).await,
                     None => lookup_failed(&way.engine, &way.to, id),
                 },
                 _ => {}
@@ -143,7 +142,7 @@ pub(super) async fn carry_presence(way: PeerContext, mut queue: mpsc::Receiver<T
                 },
                 (ToPeer::Engine(message, _), Err(_)) => way.engine.post(Input::SendFailed(way.to, message)),
                 (ToPeer::RememberPasswords { tags }, Ok(link)) => {
-                    // An older node does not implement the call, and hashes the password again.
+                    // If the call fails, the peer hashes the password again.
                     drop(Box::pin(link.passwords().remember(passwords::remember_request(tags))).await);
                 }
                 _ => {}
@@ -179,11 +178,6 @@ async fn call(link: &Link, message: &PeerMessage) -> Result<Option<PeerMessage>,
             let reply = client.heartbeat(heartbeat).await?;
             let missing = presence::sessions(reply.into_inner().missing_sessions);
             return Ok(Some(PeerMessage::HeartbeatAnswer(*request, missing)));
-        }
-        PeerMessage::Lookup(request, view, accounts) => {
-            let reply = client.lookup(presence::lookup_request(*view, accounts)).await?;
-            let lookups = presence::lookups(reply.into_inner());
-            return Ok(Some(PeerMessage::LookupAnswer(*request, lookups)));
         }
         PeerMessage::Unregister(ended) => client.unregister(presence::unregister_request(ended)).await?,
         PeerMessage::Replicate(changes) => client.replicate(presence::replicate_request(changes)).await?,

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 impl Runtime {
     /// Learns of every commit so far in the databases that hold these IDs. On a busy node it waits for the
-    /// next [cycle](tim_core::cycle), even while the caches are off.
+    /// next [cycle](tim_core::cycle).
     pub fn changes<'a, 'i>(&'a self, ids: impl IntoIterator<Item = &'i [u8]>) -> BoxFuture<'a, Changes<'a>> {
         self.changes_in(self.databases.holding(&mut ids.into_iter()), true)
     }
@@ -30,7 +30,7 @@ impl Runtime {
         Box::pin(async move {
             let databases = &self.databases;
             let request = self.databases.cache_version();
-            names.retain(|name| request.is_some() && !databases.refuses_reads(name));
+            names.retain(|name| !databases.refuses_reads(name));
             let turn = |name: &DatabaseName| databases.request_load.turn(databases.count(), name);
             let due = if is_paced {
                 let last_turn = names.iter().filter_map(turn).max();

@@ -8,7 +8,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::delivery::goes_to_nodes;
-use tim_core::feature::Feature;
 use tim_core::id::{AccountId, NodeName, SessionId};
 use tim_core::placement;
 
@@ -28,8 +27,7 @@ impl Runtime {
     /// centres.
     pub fn can_fan_out(&self) -> bool {
         let data_centers = self.data_centers.as_deref();
-        self.databases.store().features().enables(Feature::NodeFanOut)
-            && data_centers.is_none_or(|all| all.topology().peers.is_empty())
+        data_centers.is_none_or(|all| all.topology().peers.is_empty())
     }
 
     /// Whether this many accounts are better served by a copy for each node, whatever its size.
@@ -101,20 +99,17 @@ impl Runtime {
         self.post_to(to, &outgoing.relayed);
     }
 
-    /// Posts a transient frame to its recipients on this node, and returns the sessions that have ended.
-    pub fn post_to(self: &Arc<Self>, to: &Recipients, relayed: &Arc<Relayed>) -> Vec<SessionId> {
+    /// Posts a transient frame to its recipients on this node.
+    pub fn post_to(self: &Arc<Self>, to: &Recipients, relayed: &Arc<Relayed>) {
         match to {
             Recipients::Sessions(sessions) => self.post_relayed(sessions.iter().copied(), relayed),
             Recipients::Accounts(accounts) => {
                 let sessions = accounts
                     .iter()
                     .flat_map(|account| self.local_sessions_of(account));
-                self.post_relayed(sessions, relayed)
+                self.post_relayed(sessions, relayed);
             }
-            Recipients::Room(room, except) => {
-                self.post_in_room(room, except, relayed);
-                Vec::new()
-            }
+            Recipients::Room(room, except) => self.post_in_room(room, except, relayed),
         }
     }
 }

@@ -82,13 +82,9 @@ impl Runtime {
         }
     }
 
-    /// Posts a transient frame to sessions on this node, and returns those that have ended. On a busy node, a
-    /// [`Hint`] may wait for other frames to share their write.
-    pub(super) fn post_relayed(
-        &self,
-        sessions: impl Iterator<Item = SessionId>,
-        relayed: &Arc<Relayed>,
-    ) -> Vec<SessionId> {
+    /// Posts a transient frame to sessions on this node. On a busy node, a [`Hint`] may wait for other frames
+    /// to share their write.
+    pub(super) fn post_relayed(&self, sessions: impl Iterator<Item = SessionId>, relayed: &Arc<Relayed>) {
         let mut sessions = sessions.peekable();
         let hint = sessions.peek().and_then(|_| Hint::of(relayed)).map(Arc::new);
         let is_deferred =
@@ -98,6 +94,9 @@ impl Runtime {
             Some(hint) => self.sessions.post(session, Input::Hint(hint)),
             None => self.sessions.post(session, Input::Relayed(Arc::clone(relayed))),
         };
-        sessions.filter(|session| post(*session).is_err()).collect()
+        for session in sessions {
+            // The session may have ended.
+            let _ = post(session);
+        }
     }
 }

@@ -14,7 +14,7 @@ use tim_wire::{Encoding, WireStruct as _};
 #[derive(Debug)]
 pub struct Hint {
     event: TimEvent,
-    /// Set for `typing`, unless an older node has sent it.
+    /// Set for `typing`.
     pub typed: Option<Typed>,
     /// By encoding, and by whether a batch is split.
     frames: [[OnceLock<SmallVec<[Bytes; 1]>>; 2]; 2],

@@ -37,8 +37,7 @@ use tim_core::{session, submit};
 use tim_telemetry::TraceContext;
 use tokio::sync::oneshot;
 
-/// The guest that receives what is relayed to a node itself. Nodes of version 0.3 have none, and drop such a
-/// frame.
+/// The guest that receives what is relayed to a node itself.
 pub const NODE_INBOX: SessionId = SessionId(u64::MAX);
 
 /// The trace contexts of sampled messages. Nearly always empty.

@@ -66,7 +66,7 @@ pub fn is_unconfirmed(rewind: &RewindStatus) -> bool {
     rewind.state == "unconfirmed"
 }
 
-/// Returns whether the rewind is acknowledged or undone. Nodes before 0.5.0 report neither.
+/// Returns whether the rewind is acknowledged or undone.
 pub fn is_closed(rewind: &RewindStatus) -> bool {
     !is_unconfirmed(rewind) && (rewind.acknowledged || rewind.state == "undone")
 }

@@ -98,9 +98,9 @@ impl Drop for ListLoad {
 }
 
 impl Databases {
-    /// Announces a read of an account's list. Returns `None` if one is pending, or the caches are off.
+    /// Announces a read of an account's list. Returns `None` if one is pending.
     pub(crate) fn begin_list_load(self: &Arc<Self>, account: &AccountId) -> Option<ListLoad> {
-        let cache_version = self.cache_version()?;
+        let cache_version = self.cache_version();
         match self.lists.loading.lock().entry(account.clone()) {
             Entry::Occupied(_) => return None,
             Entry::Vacant(entry) => entry.insert(CancellationToken::new()),
