@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 use tim_backup::{Jobs, Manifest, Place, Progress, Status, Tuning, create, verify};
-use tim_backup_format::Object;
+use tim_backup_format::{Cipher, Object};
 use tim_config::Backup;
 use tim_core::id::{AccountId, MessageKey};
 use tim_core::placement::SLOT_COUNT;
