@@ -177,7 +177,6 @@ impl Journal {
         loop {
             let waiters = follower.demand.next(poll_at).await;
             let began = clock::now();
-            poll_at = began.plus_ms(POLL_MS);
             let mut read = pin!(self.read(&name, &mut reader, &mut map));
             let in_time = timeout(STALLED_AFTER, read.as_mut()).await;
             follower.demand.set_stalled(in_time.is_err());

@@ -23,7 +23,7 @@ use tim_proto::peer::v1::raft_client::RaftClient;
 use tim_proto::peer::v1::streams_client::StreamsClient;
 use tim_proto::peer::v1::{FeaturesReply, FeaturesRequest};
 use tim_trust::links::{channel, dial, explain, unreachable};
-use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tonic::transport::Channel;
 
@@ -52,9 +52,10 @@ impl Link {
         self.closed.is_cancelled()
     }
 
-    /// Waits until the connection has ended. Calls in flight have then failed, or will.
-    pub fn closed(&self) -> WaitForCancellationFutureOwned {
-        self.closed.clone().cancelled_owned()
+    /// Waits until the connection has ended.
+    #[cfg(test)]
+    pub(super) async fn closed(&self) {
+        self.closed.cancelled().await;
     }
 
     /// Queries the peer's feature levels and data centre; `None` if the call fails.

@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_core::delivery::goes_to_nodes;
-use tim_core::id::{AccountId, NodeName, SessionId};
+use tim_core::id::{AccountId, NodeName};
 use tim_core::placement;
 
 /// Up to this many nodes, a copy for each costs less than a lookup, because copies share their writes with

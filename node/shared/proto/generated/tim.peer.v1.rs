@@ -2879,15 +2879,6 @@ pub struct FanOut {
     #[prost(uint64, optional, tag = "3")]
     pub except_session: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct DeliverReply {
-    /// Sessions that are not on this node, because their presence entry was stale.
-    #[prost(uint64, repeated, tag = "1")]
-    pub gone_sessions: ::prost::alloc::vec::Vec<u64>,
-    /// The whole request was dropped because of overload. The sessions catch up by themselves.
-    #[prost(bool, tag = "2")]
-    pub overloaded: bool,
-}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayRequest {
     #[prost(message, repeated, tag = "1")]
@@ -2945,18 +2936,10 @@ pub struct BigData {
     pub data: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RelayReply {
-    /// Sessions that are not on this node.
-    #[prost(uint64, repeated, tag = "1")]
-    pub gone_sessions: ::prost::alloc::vec::Vec<u64>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndSessionsRequest {
     #[prost(uint64, repeated, tag = "1")]
     pub sessions: ::prost::alloc::vec::Vec<u64>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EndSessionsReply {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AskSessionsRequest {
     #[prost(uint64, repeated, tag = "1")]
@@ -3117,75 +3100,6 @@ pub mod delivery_client {
         pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
-        }
-        /// Delivers committed entries to sessions. The response means "received", not "confirmed".
-        pub async fn deliver(
-            &mut self,
-            request: impl tonic::IntoRequest<super::DeliverRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeliverReply>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tim.peer.v1.Delivery/Deliver",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tim.peer.v1.Delivery", "Deliver"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Delivers transient frames: messages of odType 5, presence, big data and events.
-        pub async fn relay(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RelayRequest>,
-        ) -> std::result::Result<tonic::Response<super::RelayReply>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tim.peer.v1.Delivery/Relay",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tim.peer.v1.Delivery", "Relay"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Ends sessions that newer logins have replaced, and instructs their clients not to reconnect.
-        pub async fn end_sessions(
-            &mut self,
-            request: impl tonic::IntoRequest<super::EndSessionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EndSessionsReply>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = tonic_prost::ProstCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/tim.peer.v1.Delivery/EndSessions",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("tim.peer.v1.Delivery", "EndSessions"));
-            self.inner.unary(req, path, codec).await
         }
         /// Checks whether sessions still exist.
         pub async fn ask_sessions(
@@ -3372,24 +3286,6 @@ pub mod delivery_server {
     /// Generated trait containing gRPC methods that should be implemented for use with DeliveryServer.
     #[async_trait]
     pub trait Delivery: std::marker::Send + std::marker::Sync + 'static {
-        /// Delivers committed entries to sessions. The response means "received", not "confirmed".
-        async fn deliver(
-            &self,
-            request: tonic::Request<super::DeliverRequest>,
-        ) -> std::result::Result<tonic::Response<super::DeliverReply>, tonic::Status>;
-        /// Delivers transient frames: messages of odType 5, presence, big data and events.
-        async fn relay(
-            &self,
-            request: tonic::Request<super::RelayRequest>,
-        ) -> std::result::Result<tonic::Response<super::RelayReply>, tonic::Status>;
-        /// Ends sessions that newer logins have replaced, and instructs their clients not to reconnect.
-        async fn end_sessions(
-            &self,
-            request: tonic::Request<super::EndSessionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::EndSessionsReply>,
-            tonic::Status,
-        >;
         /// Checks whether sessions still exist.
         async fn ask_sessions(
             &self,
@@ -3518,137 +3414,6 @@ pub mod delivery_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/tim.peer.v1.Delivery/Deliver" => {
-                    #[allow(non_camel_case_types)]
-                    struct DeliverSvc<T: Delivery>(pub Arc<T>);
-                    impl<T: Delivery> tonic::server::UnaryService<super::DeliverRequest>
-                    for DeliverSvc<T> {
-                        type Response = super::DeliverReply;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::DeliverRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Delivery>::deliver(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = DeliverSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tim.peer.v1.Delivery/Relay" => {
-                    #[allow(non_camel_case_types)]
-                    struct RelaySvc<T: Delivery>(pub Arc<T>);
-                    impl<T: Delivery> tonic::server::UnaryService<super::RelayRequest>
-                    for RelaySvc<T> {
-                        type Response = super::RelayReply;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RelayRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Delivery>::relay(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RelaySvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/tim.peer.v1.Delivery/EndSessions" => {
-                    #[allow(non_camel_case_types)]
-                    struct EndSessionsSvc<T: Delivery>(pub Arc<T>);
-                    impl<
-                        T: Delivery,
-                    > tonic::server::UnaryService<super::EndSessionsRequest>
-                    for EndSessionsSvc<T> {
-                        type Response = super::EndSessionsReply;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EndSessionsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Delivery>::end_sessions(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = EndSessionsSvc(inner);
-                        let codec = tonic_prost::ProstCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/tim.peer.v1.Delivery/AskSessions" => {
                     #[allow(non_camel_case_types)]
                     struct AskSessionsSvc<T: Delivery>(pub Arc<T>);
