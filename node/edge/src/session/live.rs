@@ -386,7 +386,6 @@ impl Live {
         let edge = batch.edge;
         let oldest = self.core.oldest_unconfirmed();
         self.follow_rewind(batch);
-        self.core.set_journaled(true);
         let mut effects = match &first {
             Event::Pushed { entries, .. } => Vec::with_capacity(entries.len()),
             _ => Vec::new(),

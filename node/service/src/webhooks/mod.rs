@@ -77,7 +77,6 @@ impl Webhooks {
             messages: self.is_wanted(WebhookEvent::MessageSent),
             rooms: self.is_wanted(WebhookEvent::RoomChanged),
             reports: self.is_wanted(WebhookEvent::ReportCreated),
-            content: self.config.include_content,
             changes: MessageChanges {
                 edits: self.is_wanted(WebhookEvent::MessageEdited),
                 reactions: self.is_wanted(WebhookEvent::MessageReacted),

@@ -216,7 +216,6 @@ impl Model {
             targets: entries,
             members: &members,
             replication: None,
-            ..Found::default()
         };
         let decision = decide(state, found, batch, now_ns);
         if let Decision::Apply {

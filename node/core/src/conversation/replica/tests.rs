@@ -96,7 +96,6 @@ impl Site {
                 now_ns: NOW_NS + self.clock_ns,
                 events: &events,
             }),
-            ..Found::default()
         };
         let batch = ConversationBatch {
             conversation: ConversationId([7; 16]),

@@ -24,7 +24,7 @@ pub(super) struct Owned {
 }
 
 pub(super) fn owns(runtime: &Runtime, bot: &AccountId) -> bool {
-    runtime.takes_logins() && runtime.owns(Duty::BotWebhook(Some(bot)))
+    runtime.takes_logins() && runtime.owns(Duty::BotWebhook(bot))
 }
 
 impl Owned {

@@ -75,7 +75,6 @@ impl Log {
                 now_ns: context.now_ns,
                 events: &events,
             }),
-            ..Found::default()
         };
         Some(decide(found, &batch))
     }
