@@ -17,7 +17,8 @@ pub fn level(release: &Path) -> u8 {
         Some("554e6cad" | "09be2b86") => 3,
         Some("64fb79d1") => 4,
         Some("8dea106e") => 5,
-        _ => 6,
+        Some("ea645fda") => 6,
+        _ => 7,
     }
 }
 
@@ -39,7 +40,12 @@ pub fn releases_from(level_min: u8) -> Result<Vec<PathBuf>> {
 
 /// Returns the directory of each release that has this archive.
 pub fn releases_with(name: &str) -> Result<Vec<PathBuf>> {
-    let mut found = releases_from(1)?;
+    releases_from_with(1, name)
+}
+
+/// Returns the directory of each release that has at least this feature level, and this archive.
+pub fn releases_from_with(level_min: u8, name: &str) -> Result<Vec<PathBuf>> {
+    let mut found = releases_from(level_min)?;
     found.retain(|release| release.join(format!("{name}.tar.gz")).is_file());
     ensure!(!found.is_empty(), "e2e/fixtures has no archive {name}");
     Ok(found)
