@@ -381,15 +381,16 @@ async function checkReleased(context, storage, facts) {
   assert.deepEqual(texts({ items }), ["edited", undefined, "question", "refused", "queued", "with a file"]);
   assert.deepEqual([draft, messenger.status.getSnapshot().error], ["draft", undefined]);
 
-  socket.push([12], { timType: 16, ok: true, n: facts.tina, t2: Number(facts.rewind_epoch) });
+  socket.push([12], { timType: 16, ok: true, n: facts.tina, t2: Number(facts.rewind_epoch ?? 0) });
   void respond("upload", { attachment: { id: "a", path: "/a", name: "notes.bin", size: 3 } });
   const [typo, regretted, question, refused, queued, file] = items;
   const revocation = frame(92).then(({ mid }) => {
     socket.push([12], { timType: 92, ok: true });
     return mid;
   });
+  const mentions = facts.tina_mentions && { extend: { "tim.added_mentions": facts.tina_mentions } };
   const outbox = [
-    { odType: 20, mid: typo.mid, dataString: "edited" },
+    { odType: 20, mid: typo.mid, dataString: "edited", ...mentions },
     { odType: 21, mid: question.mid, dataString: "👍" },
     { id: Number(queued.id), dataString: "queued", dataBinary: "AQI=", extend: { "tim.reply_to": `${question.mid}` } },
     { id: Number(file.id), dataString: "with a file", extend: { "tim.attachment": "a" } },
@@ -404,6 +405,11 @@ async function checkReleased(context, storage, facts) {
   assert.equal(await revocation, regretted.mid);
   assert.equal((await frame(98, ({ op }) => op === "read")).mid, question.mid);
   assert.equal((await frame(98, ({ op }) => op === "registerPush")).address, "device-token");
+  // The same archives have a read position that also clears the mark.
+  if (facts.tina_mentions) {
+    await respond("read", {});
+    assert.equal((await frame(98, ({ op }) => op === "preferences")).markedUnread, false);
+  }
 }
 
 /** Checks the records that 0.5.0 has added, without a connection. */
@@ -422,7 +428,10 @@ async function checkReleasedSqlite(context, file, { uwe, xena, workshop: room })
 }
 
 test("a release's storage opens offline, and sends its outbox", { timeout: 120_000 }, async (context) => {
-  const archives = readdirSync(FIXTURES).map((name) => new URL(`${name}/apps.tar.gz`, FIXTURES)).filter(existsSync);
+  // A release without the archive `apps` has the storages in `partners`.
+  const archives = readdirSync(FIXTURES).flatMap(
+    (release) => ["apps", "partners"].map((name) => new URL(`${release}/${name}.tar.gz`, FIXTURES)).find(existsSync) ?? [],
+  );
   assert.notEqual(archives.length, 0);
   for (const archive of archives) {
     const directory = mkdtempSync(join(tmpdir(), "tim-released-"));

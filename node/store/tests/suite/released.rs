@@ -1,9 +1,11 @@
 //! Reads back every row that a released node has written. `e2e/fixtures/generator` has the scenarios.
 
+mod backend;
 mod company;
 mod level_3;
 mod level_4;
 mod messenger;
+mod partners;
 mod replicated;
 mod replicated_level_3;
 mod staff;
@@ -533,6 +535,16 @@ impl Released {
         self.count("tim_outbox", events.len() + push_notices.len());
     }
 
+    /// Counts the rows of a table in both databases. A condition can follow its name.
+    async fn rows_in(&self, table: &str) -> usize {
+        let mut rows = 0;
+        for side in &self.sides {
+            let count = side.sql(&format!("SELECT COUNT(*) FROM {table}")).await;
+            rows += count.parse::<usize>().unwrap();
+        }
+        rows
+    }
+
     /// Checks that each counted table has been read whole.
     async fn check_counts(&self) {
         for (table, read) in &self.read {
@@ -542,14 +554,7 @@ impl Released {
             } else {
                 ""
             };
-            let mut rows = 0;
-            for side in &self.sides {
-                rows += side
-                    .sql(&format!("SELECT COUNT(*) FROM {table} {filter}"))
-                    .await
-                    .parse::<usize>()
-                    .unwrap();
-            }
+            let rows = self.rows_in(&format!("{table} {filter}")).await;
             assert!(
                 rows > 0 && rows == *read,
                 "{table}: {read} of {rows} rows were read"
@@ -559,14 +564,14 @@ impl Released {
 
     fn check_no_table_is_unread(&self) {
         for table in self.tables.iter().map(String::as_str) {
-            // The first needs three data centres, and no release has the second. `upgrade/level-7.sql` has
-            // their rows.
-            let is_pinned = ["tim_name_vote", "tim_message_block"].contains(&table);
+            // It needs three data centres. `upgrade/level-7.sql` has its rows.
+            let is_pinned = table == "tim_name_vote";
             assert!(
                 self.read.contains_key(table)
                     || replicated::has_table(table)
                     || tenants::TABLES.contains(&table)
                     || company::TABLES.contains(&table)
+                    || backend::TABLES.contains(&table)
                     || is_pinned,
                 "no test reads {table}"
             );

@@ -23,13 +23,17 @@ fn is_in_d1(id: &[u8]) -> bool {
     placement::slot(id).0 >= SLOT_COUNT / 2
 }
 
+pub(super) fn is_in_d1_with_chat_in_d0(id: &str, friend: &str) -> bool {
+    let [one, other] = [id, friend].map(|id| AccountId::new(id).unwrap());
+    is_in_d1(one.as_bytes()) && !is_in_d1(&placement::direct_conversation(&one, &other).0)
+}
+
 /// Registers accounts until one is in d1, and its conversation with `friend` would be in d0. Returns it with
 /// its name.
 pub(super) async fn person_in_d1(cluster: &TestCluster, prefix: &str, friend: &str) -> (String, Person) {
     for name in (0..100).map(|number| format!("{prefix}{number}")) {
         let id = cluster.register(0, &name).await;
-        let [one, other] = [id.as_str(), friend].map(|id| AccountId::new(id).unwrap());
-        if is_in_d1(one.as_bytes()) && !is_in_d1(&placement::direct_conversation(&one, &other).0) {
+        if is_in_d1_with_chat_in_d0(&id, friend) {
             let person = cluster.person_with_id(0, &name, &id).await;
             return (name, person);
         }

@@ -164,6 +164,29 @@ fn stored_move_resumes_and_rolls_back() {
     }
 }
 
+/// The node was killed while it copied at one row per second.
+#[test]
+#[ignore = "starts processes"]
+fn released_split_resumes_its_copy_and_completes() {
+    ensure_node_program();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    for release in fixture::releases_with("split-copying").unwrap() {
+        let extracted = Extracted::new(&release, "split-copying");
+        let Extracted { place, facts, .. } = &extracted;
+        extracted.run("up chat.yaml --detach --timeout=10m");
+        extracted.run("repartition throttle chat --rows-per-second 0");
+        await_that("the upper range is in d1", || {
+            let status = place.run(&["status", "chat", "-o", "json"]).stdout;
+            let status: serde_json::Value = serde_json::from_slice(&status).unwrap_or_default();
+            status["partitions"][1]["database"] == "d1"
+        });
+        let status = place.await_healthy(1);
+        let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
+        let chat = async { tokio::time::timeout(WAIT_TIMEOUT, check_chat(url, facts)).await };
+        runtime.block_on(Box::pin(chat)).unwrap();
+    }
+}
+
 fn resume_and_roll_back(fixtures: &Path) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let Extracted { place, facts, .. } = &Extracted::new(fixtures, "pending-move");

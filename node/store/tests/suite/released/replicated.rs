@@ -50,7 +50,7 @@ async fn tables_with_key(fresh: &Fresh, id: u32) -> BTreeSet<String> {
 
 /// Opens a cluster's database and checks that every value decrypts: a key rotation leaves none with the old
 /// key.
-async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh, Store, Database) {
+pub(super) async fn open_and_decrypt(directory: &Path, cluster: &str, key: &str) -> (Fresh, Store, Database) {
     let fresh = Fresh::new(Engine::Sqlite).await;
     copy_sqlite(directory, cluster, "sqlite", &fresh);
     let mut ring = key_ring(key);

@@ -263,7 +263,7 @@ async fn download(cluster: &TestCluster, timeline: &Timeline, mid: Option<i64>) 
 #[tim_macros::scenario]
 async fn released_local_store_keeps_its_events_caches_and_queued_file() {
     // Version 2 of the store came with feature level 4.
-    for release in fixture::releases_from(4).unwrap() {
+    for release in fixture::releases_from_with(4, "apps").unwrap() {
         let (mut cluster, facts) = prepare(&release);
         let mut options = Options::default();
         options.durable_events = true;

@@ -92,7 +92,9 @@ async fn released_partner_serves_its_guest_and_accepts_old_and_new_credentials()
                 inbox: [].into(),
             };
             check_devices(&mut guest.client).await;
-            assert_eq!(guest.history(&facts["bob"]).await.len(), 2);
+            // Later archives add the two messages of Bob's outboxes.
+            let count = if fixture::level(&release) < 7 { 2 } else { 4 };
+            assert_eq!(guest.history(&facts["bob"]).await.len(), count);
         }
     }
 }

@@ -85,13 +85,8 @@ fn released_device_fails_over_to_its_partner() {
     ensure_node_program();
     for release in fixture::releases_with("partners").unwrap() {
         let fixture = Extracted::new(&release, "partners");
-        fixture.run("up chat.yaml --detach --timeout=10m");
-        await_that("the partnership has resumed", || {
-            let status = fixture.place.run(&["status", "alpha"]).stdout;
-            String::from_utf8_lossy(&status).contains(" active, addresses ")
-        });
         // Bob's device cannot renew its login at the standby, so it uses the stored URL and credential.
-        fixture.run("down beta");
+        fixture.run("up chat.yaml --cluster alpha --detach --timeout=10m");
         let status = fixture.place.run(&["status", "alpha", "-o", "json"]).stdout;
         let status: Value = serde_json::from_slice(&status).unwrap();
         let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
@@ -102,11 +97,19 @@ fn released_device_fails_over_to_its_partner() {
         });
         bob.type_line("new at the standby");
         bob.await_output(": new at the standby");
-        let expected = [
-            "Alice: hello from alpha",
-            "bob: hello from beta",
-            "bob: new at the standby",
-        ];
+        let mut expected = vec!["Alice: hello from alpha", "bob: hello from beta"];
+        if fixture::level(&release) >= 7 {
+            // Only the device's outbox can have brought it here.
+            bob.await_output(": alpha is down");
+            expected.push("bob: alpha is down");
+        }
+        expected.push("bob: new at the standby");
         assert_eq!(history_at_exit(bob), expected);
+
+        fixture.run("up chat.yaml --cluster beta --detach --timeout=10m");
+        await_that("the partnership has resumed", || {
+            let status = fixture.place.run(&["status", "alpha"]).stdout;
+            String::from_utf8_lossy(&status).contains(" active, addresses ")
+        });
     }
 }

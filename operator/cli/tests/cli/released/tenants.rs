@@ -132,3 +132,30 @@ fn released_backup_keeps_its_settings_and_reports() {
         assert!(reports.contains("third time today"), "{reports}");
     }
 }
+
+/// The export has a mute, hidden history and declared names, and the backup has blocks.
+#[test]
+#[ignore = "starts processes"]
+fn released_export_of_format_4_imports_whole_and_equals_the_restored_backup() {
+    ensure_node_program();
+    for release in fixture::releases_with("backend-sqlite").unwrap() {
+        for is_imported in [false, true] {
+            let fixture = Extracted::new(&release, "backend-sqlite");
+            std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
+            if !is_imported {
+                fixture.run("restore backup chat.yaml --storage-key-file lost/chat/keys/storage.key");
+            }
+            let _up = start(&fixture);
+            if is_imported {
+                fixture.run("bulk-import export/records.jsonl");
+            }
+            fixture.run("tenants export shop again");
+            let exported = records(&fixture, "again");
+            assert_eq!(exported, records(&fixture, "export"));
+            for field in ["mutedUntil", "hidden", "declaredName", "declared"] {
+                let key = format!("\"{field}\":");
+                assert!(exported.iter().any(|record| record.contains(&key)), "{field}");
+            }
+        }
+    }
+}

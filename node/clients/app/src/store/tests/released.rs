@@ -7,7 +7,7 @@ use crate::state::State;
 
 #[test]
 fn released_store_keeps_its_unsettled_rewind_and_its_sign_ons() {
-    for release in fixture::releases_from(5).unwrap() {
+    for release in fixture::releases_from_with(5, "apps").unwrap() {
         let directory = tempfile::tempdir().unwrap();
         let facts = fixture::extract(&release, "apps", directory.path()).unwrap();
         let open = |name: &str| State::open(&directory.path().join(name), &[7; 32]).unwrap();
