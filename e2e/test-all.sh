@@ -231,18 +231,14 @@ mysql_tier() {
         TIM_TEST_MYSQL=1 step "store on MySQL 8.4" store_tests mariadb
 }
 
-# released_node VARIABLE VERSION: builds a release's node, unless the variable already names that binary.
+# Builds the last release's node, unless TIM_TEST_RELEASED_NODE already names that binary.
 released_node() {
-    [ -z "${!1:-}" ] || return 0
-    step "build the release $2" e2e/build-released-node "$2" && export "$1=$(e2e/build-released-node "$2")"
+    [ -z "${TIM_TEST_RELEASED_NODE:-}" ] || return 0
+    step "build the last release" e2e/build-released-node &&
+        TIM_TEST_RELEASED_NODE=$(e2e/build-released-node) && export TIM_TEST_RELEASED_NODE
 }
 
-upgrade_tier() {
-    released_node TIM_TEST_RELEASED_NODE last && released_node TIM_TEST_RELEASED_NODE_0_6 0.6.0 &&
-        released_node TIM_TEST_RELEASED_NODE_0_5 0.5.0 && released_node TIM_TEST_RELEASED_NODE_0_4 0.4.0 &&
-        released_node TIM_TEST_RELEASED_NODE_0_3 0.3.0 && released_node TIM_TEST_RELEASED_NODE_0_2 0.2.0 &&
-        step "with the releases" nextest --profile upgrade
-}
+upgrade_tier() { released_node && step "with the last release" nextest --profile upgrade; }
 
 bindings_tier() { step "bindings" e2e/bindings/check "$BINARIES"; }
 

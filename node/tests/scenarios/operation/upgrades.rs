@@ -1,8 +1,9 @@
-//! Feature levels, entries from newer versions, and rolling upgrades from releases.
+//! Feature levels, entries from newer versions, and rolling upgrades from the last release.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests")]
 
 mod released_apps;
+mod released_backend;
 mod released_company;
 mod released_partners;
 mod released_peers;
@@ -14,93 +15,40 @@ mod staff;
 mod traffic;
 
 use crate::support::database::{Kind, Server};
-use crate::support::messenger::in_room;
-use crate::support::older_node::OlderNode;
-use crate::support::people::OPEN;
 use crate::support::{TestCluster, Wait, http, operator, repartition, replace_file};
 use serde_json::Value;
 use staff::Staff;
 use std::process::Command;
 use std::time::Duration;
-use tim_core::feature::{Feature, FeatureLevel};
+use tim_core::feature::FeatureLevel;
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest};
-use tim_wire::extension::op;
 use tim_wire::{TimMessage, TimReq};
 use tokio::time::Instant;
 use traffic::Traffic;
 
 const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
-
-/// A released `tim-node`.
-#[derive(Clone, Copy)]
-struct Release {
-    /// The environment variable with the binary's path.
-    variable: &'static str,
-    /// The highest feature level that it supports.
-    level: u8,
-    /// Whether it knows all migrations of the current build.
-    knows_schema: bool,
-}
-
-impl Release {
-    fn enables(self, feature: Feature) -> bool {
-        FeatureLevel(self.level).enables(feature)
-    }
-}
-
-const LAST_RELEASE: Release = Release {
-    variable: "TIM_TEST_RELEASED_NODE",
-    level: 6,
-    knows_schema: false,
-};
-
-const RELEASE_0_6: Release = Release {
-    variable: "TIM_TEST_RELEASED_NODE_0_6",
-    level: 5,
-    knows_schema: false,
-};
-
-const RELEASE_0_5: Release = Release {
-    variable: "TIM_TEST_RELEASED_NODE_0_5",
-    level: 4,
-    knows_schema: false,
-};
-
-const RELEASE_0_4: Release = Release {
-    variable: "TIM_TEST_RELEASED_NODE_0_4",
-    level: 3,
-    knows_schema: false,
-};
-
-const RELEASE_0_3: Release = Release {
-    variable: "TIM_TEST_RELEASED_NODE_0_3",
-    level: 3,
-    knows_schema: false,
-};
-
-/// The oldest release that can be a data centre or a federated peer.
-const RELEASE_0_2: Release = Release {
-    variable: "TIM_TEST_RELEASED_NODE_0_2",
-    level: 2,
-    knows_schema: false,
-};
+/// The highest feature level that the last release supports.
+const RELEASE_LEVEL: u8 = 7;
+/// Whether the last release knows all migrations of the current build.
+const RELEASE_KNOWS_SCHEMA: bool = true;
 
 /// The binary that a node runs.
 #[derive(Clone, Copy)]
 enum Build {
-    Released(Release),
+    /// The last release.
+    Released,
     Current,
-    /// The current build, holding this level.
-    Holding(u8),
+    /// The current build, holding the last release's level.
+    Holding,
 }
 
 fn spawn(cluster: &mut TestCluster, index: usize, build: Build) {
     let mut command = Command::new(match build {
-        Build::Released(release) => std::env::var(release.variable).expect("run `e2e/test-all.sh upgrade`"),
-        Build::Current | Build::Holding(_) => env!("CARGO_BIN_EXE_tim-node").to_owned(),
+        Build::Released => std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`"),
+        Build::Current | Build::Holding => env!("CARGO_BIN_EXE_tim-node").to_owned(),
     });
-    if let Build::Holding(level) = build {
-        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", level.to_string());
+    if matches!(build, Build::Holding) {
+        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", RELEASE_LEVEL.to_string());
     }
     command
         .args(["run", "--config"])
@@ -145,12 +93,6 @@ async fn until_logged(cluster: &TestCluster, text: &str) {
     }
 }
 
-async fn until_metric(cluster: &TestCluster, line: &str) {
-    cluster
-        .until(0, "/metrics", line, |_, body| body.contains(line))
-        .await;
-}
-
 fn texts(messages: Vec<TimMessage>) -> Vec<String> {
     messages
         .into_iter()
@@ -166,40 +108,6 @@ async fn new_cluster_serves_at_the_newest_level_from_the_start() {
     for index in 0..2 {
         assert_eq!(cluster.status(index).await["featureLevel"]["active"], NEWEST);
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
-    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
-    // The first node founds the control group, so the hold has to reach it from its peer.
-    start(&mut cluster, &[Build::Holding(1)]).await;
-    until_status(&cluster, 0, "leader", |status| {
-        status["control"]["isLeader"] == true
-    })
-    .await;
-    spawn(&mut cluster, 1, Build::Holding(1));
-    until_status(&cluster, 0, "followed", |status| {
-        status["control"]["learners"][0] == "chat-1"
-    })
-    .await;
-    cluster.kill(0);
-    spawn(&mut cluster, 0, Build::Current);
-    until_logged(&cluster, "feature level stays at 1: chat-1 holds it").await;
-    until_metric(&cluster, "tim_feature_level 1\n").await;
-    assert_eq!(cluster.status(1).await["featureLevel"]["hold"], 1);
-
-    replace(&mut cluster, 1, Build::Current).await;
-    until_level(&cluster, 1, NEWEST).await;
-    until_metric(&cluster, &format!("tim_feature_level {NEWEST}\n")).await;
-
-    for index in 0..2 {
-        cluster.kill(index);
-        std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
-    }
-    start(&mut cluster, &[Build::Holding(1)]).await;
-    assert_eq!(cluster.status(0).await["featureLevel"]["active"], NEWEST);
-    until_logged(&cluster, "cannot be lowered").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -277,69 +185,29 @@ async fn level_stays(cluster: &TestCluster, traffic: &mut Traffic, nodes: &[usiz
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_from_the_release_under_load() {
-    Box::pin(rolling_upgrade_under_load(LAST_RELEASE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_6_under_load() {
-    Box::pin(rolling_upgrade_under_load(RELEASE_0_6)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_5_under_load() {
-    Box::pin(rolling_upgrade_under_load(RELEASE_0_5)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_4_under_load() {
-    Box::pin(rolling_upgrade_under_load(RELEASE_0_4)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_3_under_load() {
-    Box::pin(rolling_upgrade_under_load(RELEASE_0_3)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_2_under_load() {
-    Box::pin(rolling_upgrade_under_load(RELEASE_0_2)).await;
-}
-
-async fn rolling_upgrade_under_load(release: Release) {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
-    let staff = Staff::configure(&mut cluster, release).await;
+    let staff = Staff::configure(&mut cluster).await;
     cluster.write_configs();
-    start(&mut cluster, &[Build::Released(release); 3]).await;
+    start(&mut cluster, &[Build::Released; 3]).await;
     repartition::await_control_group(&cluster).await;
     // The CLI reads the page of a released node in this way.
     let status: tim_status::Status = serde_json::from_value(cluster.status(0).await).unwrap();
-    assert_eq!(u64::from(status.feature_level.active), u64::from(release.level));
+    assert_eq!(u64::from(status.feature_level.active), u64::from(RELEASE_LEVEL));
     let mut traffic = Box::pin(Traffic::begin(&cluster, staff)).await;
     traffic.more().await;
 
     // A held upgrade can be rolled back.
-    roll(
-        &mut cluster,
-        &mut traffic,
-        &[0, 1, 2],
-        Build::Holding(release.level),
-    )
-    .await;
-    level_stays(&cluster, &mut traffic, &[0, 1, 2], release.level).await;
-    roll(&mut cluster, &mut traffic, &[0, 1, 2], Build::Released(release)).await;
+    roll(&mut cluster, &mut traffic, &[0, 1, 2], Build::Holding).await;
+    level_stays(&cluster, &mut traffic, &[0, 1, 2], RELEASE_LEVEL).await;
+    roll(&mut cluster, &mut traffic, &[0, 1, 2], Build::Released).await;
 
     roll(&mut cluster, &mut traffic, &[0, 1], Build::Current).await;
-    if release.level == NEWEST {
-        mixed_cluster_splits(&mut cluster, &mut traffic, release).await;
+    if RELEASE_LEVEL == NEWEST {
+        mixed_cluster_splits(&mut cluster, &mut traffic).await;
     } else {
-        level_rises_after_the_last_released_node(&mut cluster, &mut traffic, release).await;
-        released_node_is_refused(&mut cluster, &mut traffic, release).await;
+        level_rises_after_the_last_released_node(&mut cluster, &mut traffic).await;
+        released_node_is_refused(&mut cluster, &mut traffic).await;
     }
     roll(&mut cluster, &mut traffic, &[2], Build::Current).await;
     Box::pin(traffic.check(&cluster)).await;
@@ -357,19 +225,19 @@ async fn start_split(cluster: &TestCluster, index: usize) -> Option<String> {
 }
 
 /// Restarts the released node if it leads, which hands its leadership over.
-async fn elect_current_node(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
+async fn elect_current_node(cluster: &mut TestCluster, traffic: &mut Traffic) {
     if cluster.status(2).await["control"]["isLeader"] == true {
-        roll(cluster, traffic, &[2], Build::Released(release)).await;
+        roll(cluster, traffic, &[2], Build::Released).await;
     }
 }
 
 /// Versions with the same feature level store the same data, so they can repartition together. Only a node
 /// that knows the schema accepts the request, or coordinates it.
-async fn mixed_cluster_splits(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
+async fn mixed_cluster_splits(cluster: &mut TestCluster, traffic: &mut Traffic) {
     repartition::await_control_group(cluster).await;
-    if !release.knows_schema {
+    if !RELEASE_KNOWS_SCHEMA {
         assert_eq!(start_split(cluster, 2).await.as_deref(), Some("TIM-R111"));
-        elect_current_node(cluster, traffic, release).await;
+        elect_current_node(cluster, traffic).await;
         repartition::await_control_group(cluster).await;
     }
     assert_eq!(start_split(cluster, 0).await, None);
@@ -382,18 +250,14 @@ async fn mixed_cluster_splits(cluster: &mut TestCluster, traffic: &mut Traffic, 
 }
 
 /// One released node keeps the level down, whether it runs or not.
-async fn level_rises_after_the_last_released_node(
-    cluster: &mut TestCluster,
-    traffic: &mut Traffic,
-    release: Release,
-) {
+async fn level_rises_after_the_last_released_node(cluster: &mut TestCluster, traffic: &mut Traffic) {
     // Only a current leader could raise the level.
-    elect_current_node(cluster, traffic, release).await;
+    elect_current_node(cluster, traffic).await;
     until_logged(cluster, "chat-2 runs an older version").await;
     assert_eq!(start_split(cluster, 0).await.as_deref(), Some("TIM-R112"));
-    level_stays(cluster, traffic, &[0, 1], release.level).await;
+    level_stays(cluster, traffic, &[0, 1], RELEASE_LEVEL).await;
     cluster.kill(2);
-    level_stays(cluster, traffic, &[0, 1], release.level).await;
+    level_stays(cluster, traffic, &[0, 1], RELEASE_LEVEL).await;
 
     spawn(cluster, 2, Build::Current);
     let deadline = Instant::now() + crate::support::WAIT_TIMEOUT;
@@ -408,10 +272,10 @@ async fn level_rises_after_the_last_released_node(
 }
 
 /// The released node has the partition map in its Raft state, so only its peers can keep it out of the view.
-async fn released_node_is_refused(cluster: &mut TestCluster, traffic: &mut Traffic, release: Release) {
+async fn released_node_is_refused(cluster: &mut TestCluster, traffic: &mut Traffic) {
     cluster.terminate(2).await;
     cluster.see_each_other(2).await;
-    spawn(cluster, 2, Build::Released(release));
+    spawn(cluster, 2, Build::Released);
     let refused = |code, body: &str| code == 503 && body.contains("TIM-S106");
     cluster.until(2, "/readyz", "refused", refused).await;
     until_logged(cluster, "TIM-N105: ignoring a node").await;
@@ -420,24 +284,4 @@ async fn released_node_is_refused(cluster: &mut TestCluster, traffic: &mut Traff
         let status = cluster.status(index).await;
         assert_eq!(status["view"]["members"].as_array().unwrap().len(), 2, "{status}");
     }
-}
-
-#[tim_macros::scenario]
-async fn node_without_the_delivery_stream_gets_single_calls() {
-    let mut cluster = TestCluster::prepare(2, &["d0"]);
-    cluster.spawn(0);
-    cluster.ready(0).await;
-    let mut alice = cluster.person(0, "alice").await;
-    let mut bob = cluster.person(0, "bob").await;
-    let mut rooms = Vec::new();
-    for _ in 0..2 {
-        rooms.push(alice.new_room(OPEN, &[&bob.id]).await);
-    }
-    let older = OlderNode::join(&cluster, 1).await;
-    cluster.see_each_other_at(0, 2).await;
-    for (calls, room) in (1..).zip(&rooms) {
-        bob.call(in_room(op::TYPING, room)).await;
-        older.until_heard("/tim.peer.v1.Delivery/Relay", calls).await;
-    }
-    assert_eq!(older.heard("/tim.peer.v1.Exchange/Carry"), 1);
 }

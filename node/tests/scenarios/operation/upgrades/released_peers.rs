@@ -1,9 +1,6 @@
-//! A release as a federated peer and as a second data centre, before and after its upgrade.
+//! The last release as a federated peer and as a second data centre, before and after its upgrade.
 
-use super::{
-    Build, LAST_RELEASE, NEWEST, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, Release,
-    replace, spawn, until_level, until_logged, until_status,
-};
+use super::{Build, NEWEST, RELEASE_LEVEL, replace, spawn, until_level, until_logged, until_status};
 use crate::support::administered::make_token;
 use crate::support::datacenters::{Deployment, EAST, NAMES, NORTH, WEST};
 use crate::support::federation::users::{
@@ -17,7 +14,6 @@ use crate::support::provider::with_credential;
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, http, loud_lines, replace_file};
 use std::time::Duration;
-use tim_core::feature::Feature;
 use tim_core::feature::upgrade::SETTLE_MS;
 use tim_federation::{Ed25519Key, KeyFile};
 use tim_proto::federation::v1::HelloRequest;
@@ -164,8 +160,7 @@ async fn converse(
     (room, file)
 }
 
-/// Version 0.2.0, as the founder's host, refuses a former member's revocation. It must not stay in the
-/// backlog.
+/// A former member's revocation must not stay in the backlog.
 async fn revoke_after_leaving(member: &mut User, founder: &mut User, room: &str) {
     let mid = member.send(room, "goodbye").await;
     founder.message_where(|message| message.mid == Some(mid)).await;
@@ -234,9 +229,9 @@ async fn move_there_and_back(net: &Federation) {
 }
 
 /// Alpha runs the current build, and beta the release.
-async fn mixed_network(release: Release) -> Federation {
+async fn mixed_network() -> Federation {
     let mut net = Federation::default();
-    for build in [Build::Current, Build::Released(release)] {
+    for build in [Build::Current, Build::Released] {
         let site = net.adopt(cluster());
         // The proxy would end each TLS connection with the current code.
         net.configure(site, |settings| settings.uses_proxy = false);
@@ -244,61 +239,15 @@ async fn mixed_network(release: Release) -> Federation {
     }
     net.run_all().await;
     assert_eq!(level(&net[ALPHA]).await, NEWEST);
-    assert_eq!(level(&net[BETA]).await, release.level);
+    assert_eq!(level(&net[BETA]).await, RELEASE_LEVEL);
     net
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_released_cluster_federates_before_and_after_its_upgrade() {
-    Box::pin(federate_and_upgrade(LAST_RELEASE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_6_cluster_federates_before_and_after_its_upgrade() {
-    Box::pin(federate_and_upgrade(RELEASE_0_6)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_5_cluster_federates_before_and_after_its_upgrade() {
-    Box::pin(federate_and_upgrade(RELEASE_0_5)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_4_cluster_federates_before_and_after_its_upgrade() {
-    Box::pin(federate_and_upgrade(RELEASE_0_4)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_3_cluster_federates_before_and_after_its_upgrade() {
-    Box::pin(federate_and_upgrade(RELEASE_0_3)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_2_cluster_federates_before_and_after_its_upgrade() {
-    Box::pin(federate_and_upgrade(RELEASE_0_2)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_cluster_reaches_a_host_behind_a_relay() {
-    Box::pin(reach_through_relay(LAST_RELEASE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_6_cluster_reaches_a_host_behind_a_relay() {
-    Box::pin(reach_through_relay(RELEASE_0_6)).await;
-}
-
-async fn reach_through_relay(release: Release) {
     let mut net = Federation::default();
-    for build in [Build::Current, Build::Released(release), Build::Current] {
+    for build in [Build::Current, Build::Released, Build::Current] {
         let site = net.adopt(cluster());
         net.configure(site, |settings| {
             settings.uses_proxy = false;
@@ -352,7 +301,7 @@ async fn open_guest(cluster: &TestCluster, credential: &str) -> User {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_partner_hosts_guests_before_and_after_its_upgrade() {
-    let mut net = mixed_network(LAST_RELEASE).await;
+    let mut net = mixed_network().await;
     net.pair(ALPHA, BETA);
     let mut users = Vec::new();
     let mut credentials = Vec::new();
@@ -387,8 +336,10 @@ async fn full_released_partner_hosts_guests_before_and_after_its_upgrade() {
     }
 }
 
-async fn federate_and_upgrade(release: Release) {
-    let mut net = mixed_network(release).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_cluster_federates_before_and_after_its_upgrade() {
+    let mut net = mixed_network().await;
     let (_, mut alice) = join(&net, ALPHA, "alice", ALICE).await;
     let (_, mut bob) = join(&net, BETA, "bob", Master(2)).await;
     let (_, mut carol) = join(&net, ALPHA, "carol", CAROL).await;
@@ -402,26 +353,13 @@ async fn federate_and_upgrade(release: Release) {
 
     rotate_alphas_key(&net).await;
     exchange(&mut carol, &mut bob, None, "rotated").await;
-    let knows_rotation = release.enables(Feature::ClusterKeyRotation);
-    assert_eq!(admits_identity_key(&net).await, !knows_rotation);
+    assert!(!admits_identity_key(&net).await);
     Box::pin(move_there_and_back(&net)).await;
 
     let mut leaving = begin_move(&net, ("alice", ALICE), [ALPHA, BETA], 2).await;
-    let copies_files = release.enables(Feature::ReplicatedAttachments);
-    if copies_files {
-        leaving.until_state(None).await;
-    } else {
-        // A move with a file waits for the upgrade, and reports that only to its user.
-        eventually("the move names its obstacle", async || {
-            let obstacle = leaving.network().await.files_obstacle.unwrap_or_default();
-            obstacle.starts_with("TIM-P142") && obstacle.contains("too old")
-        })
-        .await;
-    }
+    leaving.until_state(None).await;
     net.nothing_owed().await;
     assert_quiet(&net[ALPHA], &net.id(BETA).to_string()).await;
-    let state = leaving.network().await.state;
-    assert_eq!(state.as_deref(), (!copies_files).then_some(hosting::LEAVING));
 
     replace(&mut net[BETA], 0, Build::Current).await;
     until_level(&net[BETA], 0, NEWEST).await;
@@ -469,8 +407,7 @@ async fn deliver_file(cluster: &TestCluster, from: &mut Person, to: &mut Person,
     deliver(from, to, &message).await
 }
 
-/// Creates a room with a friend, appoints the friend and changes one field of the profile. Level 3 has new
-/// writes for both.
+/// Creates a room with a friend, appoints the friend and changes one field of the profile.
 async fn share_room(founder: &mut Person, friend: &mut Person, topic: &str) {
     let creation = TimReq {
         req_int: Some(OPEN),
@@ -531,7 +468,7 @@ async fn share_accounts(sites: &Deployment, token: &str) {
 }
 
 /// Returns two data centres on the release, and their admin token.
-async fn released_deployment(release: Release) -> (Deployment, String) {
+async fn released_deployment() -> (Deployment, String) {
     let mut sites = Deployment::default();
     let (token, lines) = make_token("admin", "admin");
     for _ in [EAST, WEST] {
@@ -542,7 +479,7 @@ async fn released_deployment(release: Release) -> (Deployment, String) {
         sites.adopt(site);
     }
     for site in [EAST, WEST] {
-        spawn(&mut sites[site], 0, Build::Released(release));
+        spawn(&mut sites[site], 0, Build::Released);
     }
     sites.run_all().await;
     (sites, token)
@@ -557,62 +494,10 @@ async fn open_both(sites: &Deployment) -> (Person, Person) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
-    Box::pin(replicate_and_upgrade(LAST_RELEASE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_6_data_center_replicates_before_and_after_its_upgrade() {
-    Box::pin(replicate_and_upgrade(RELEASE_0_6)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_5_data_center_replicates_before_and_after_its_upgrade() {
-    Box::pin(replicate_and_upgrade(RELEASE_0_5)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_4_data_center_replicates_before_and_after_its_upgrade() {
-    Box::pin(replicate_and_upgrade(RELEASE_0_4)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_3_data_center_replicates_before_and_after_its_upgrade() {
-    Box::pin(replicate_and_upgrade(RELEASE_0_3)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_2_data_center_replicates_and_keeps_the_level_down() {
-    Box::pin(replicate_and_upgrade(RELEASE_0_2)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_registrar_decides_until_it_is_upgraded() {
-    Box::pin(upgrade_the_registrar_last(LAST_RELEASE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_6_registrar_decides_until_it_is_upgraded() {
-    Box::pin(upgrade_the_registrar_last(RELEASE_0_6)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_0_5_registrar_decides_until_it_is_upgraded() {
-    Box::pin(upgrade_the_registrar_last(RELEASE_0_5)).await;
-}
-
-async fn upgrade_the_registrar_last(release: Release) {
-    let (mut sites, _) = released_deployment(release).await;
+    let (mut sites, _) = released_deployment().await;
     sites.adopt(cluster());
-    spawn(&mut sites[NORTH], 0, Build::Released(release));
+    spawn(&mut sites[NORTH], 0, Build::Released);
     sites.run_all().await;
     for site in [WEST, NORTH] {
         replace(&mut sites[site], 0, Build::Current).await;
@@ -643,8 +528,10 @@ async fn upgrade_the_registrar_last(release: Release) {
     assert_eq!(register(&sites[NORTH], "carol").await, None);
 }
 
-async fn replicate_and_upgrade(release: Release) {
-    let (mut sites, token) = released_deployment(release).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
+    let (mut sites, token) = released_deployment().await;
     let (mut alice, mut bob) = open_both(&sites).await;
     alice.add_friend(&bob.id).await;
     bob.notice(business::ADD_ROSTER).await;
@@ -682,12 +569,8 @@ async fn replicate_and_upgrade(release: Release) {
     sites.in_sync().await;
     assert_quiet(&sites[WEST], NAMES[EAST]).await;
     for site in [EAST, WEST] {
-        assert_eq!(level(&sites[site]).await, release.level);
-        if release.enables(Feature::ReplicatedAttachments) {
-            until_files(&sites[site], 2).await;
-        } else {
-            assert_eq!(sites[site].attachment_counts(), (1, 0));
-        }
+        assert_eq!(level(&sites[site]).await, RELEASE_LEVEL);
+        until_files(&sites[site], 2).await;
     }
 
     replace(&mut sites[EAST], 0, Build::Current).await;

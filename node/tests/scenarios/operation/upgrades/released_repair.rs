@@ -1,41 +1,22 @@
 //! The current build finishes a repair that a release has begun.
 
-use super::super::lost_accounts::{QUICK_DELETION, can_register, next_owner_starts_afresh, person_in_d1};
-use super::{Build, LAST_RELEASE, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, Release, start};
+use super::super::lost_accounts::{
+    QUICK_DELETION, can_register, is_in_d1_with_chat_in_d0, next_owner_starts_afresh, person_in_d1,
+};
+use super::released_apps::prepare_archive;
+use super::{Build, start};
 use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
 use crate::support::{TestCluster, sqlite};
 use serde_json::Value;
-use tim_core::feature::Feature;
+use tim_test_support::fixture;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_in_the_middle_of_a_repair() {
-    upgrade_during_repair(LAST_RELEASE).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_6_in_the_middle_of_a_repair() {
-    upgrade_during_repair(RELEASE_0_6).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_5_in_the_middle_of_a_repair() {
-    upgrade_during_repair(RELEASE_0_5).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_from_0_4_in_the_middle_of_a_repair() {
-    upgrade_during_repair(RELEASE_0_4).await;
-}
-
-async fn upgrade_during_repair(release: Release) {
-    // After the scan, the lost account is reserved. With 0.4.0, it is between the two passes of its deletion.
+    // After the scan, the lost account is reserved.
     for is_scanned in [false, true] {
         let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
-        start(&mut cluster, &[Build::Released(release)]).await;
+        start(&mut cluster, &[Build::Released]).await;
         let mut friend = cluster.person(0, "friend").await;
         let data = cluster.directory.path().join("data");
         let snapshot = Snapshot::take(&data.join("d1.db")).await;
@@ -48,18 +29,43 @@ async fn upgrade_during_repair(release: Release) {
         cluster.kill(0);
         let has_task = sqlite::sum(&data, "SELECT COUNT(*) FROM tim_account_deletion") > 0;
         assert_eq!(has_task, is_scanned);
-        let is_deleting = has_task && !release.enables(Feature::RewindRecords);
 
         QUICK_DELETION.clone_into(&mut cluster.extra);
         cluster.write_configs();
         start(&mut cluster, &[Build::Current]).await;
         let epoch = await_scanned(&cluster, 0).await;
-        if !is_deleting {
-            assert_eq!(cluster.status(0).await["rewind"]["lostAccounts"], 1);
-            assert!(!can_register(&cluster, &name).await);
-            acknowledge(&cluster, epoch).await;
-        }
+        assert_eq!(cluster.status(0).await["rewind"]["lostAccounts"], 1);
+        assert!(!can_register(&cluster, &name).await);
+        acknowledge(&cluster, epoch).await;
         let mut friend = cluster.person_with_id(0, "friend", &friend.id).await;
         next_owner_starts_afresh(&cluster, &name, &mut friend, &lost.id).await;
+    }
+}
+
+/// `e2e/fixtures/generator/interrupted.py` has the scenario. These rewinds have no record, and their scan
+/// leaves a tombstone for each lost account.
+#[tim_macros::scenario]
+async fn released_repair_completes_before_and_after_its_scan() {
+    for (archive, is_scanned) in [("repair-begun", false), ("repair-scanned", true)] {
+        for release in fixture::releases_with(archive).unwrap() {
+            let (mut cluster, facts) = prepare_archive(&release, archive, &["d0", "d1"]);
+            let data = cluster.directory.path().join("data");
+            let has_task = sqlite::sum(&data, "SELECT COUNT(*) FROM tim_account_deletion") > 0;
+            assert_eq!(has_task, is_scanned);
+            let friend_id = &facts["friend"];
+            let (name, id) = facts
+                .iter()
+                .find(|(name, id)| name.starts_with("user") && is_in_d1_with_chat_in_d0(id, friend_id))
+                .unwrap();
+
+            QUICK_DELETION.clone_into(&mut cluster.extra);
+            cluster.run_all().await;
+            let epoch = await_scanned(&cluster, 0).await;
+            assert_eq!(epoch.to_string(), facts["rewind_epoch"]);
+            assert!(!can_register(&cluster, name).await);
+            acknowledge(&cluster, epoch).await;
+            let mut friend = cluster.person_with_id(0, "friend", friend_id).await;
+            next_owner_starts_afresh(&cluster, name, &mut friend, id).await;
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::staff::Staff;
 use super::traffic::Traffic;
-use super::{Build, LAST_RELEASE, NEWEST, RELEASE_0_6, Release, roll, start, until_level};
+use super::{Build, NEWEST, roll, start, until_level};
 use crate::support::repartition::{self, await_control_group, split_request, until, until_phase};
 use crate::support::{TestCluster, operator};
 use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest};
@@ -10,21 +10,11 @@ use tim_proto::control::v1::{RepartitionPhase, StartRepartitionRequest, UpdateRe
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_rolling_upgrade_lets_a_split_of_the_release_complete() {
-    Box::pin(upgrade_during_split(LAST_RELEASE)).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
-async fn full_rolling_upgrade_lets_a_split_of_0_6_complete() {
-    Box::pin(upgrade_during_split(RELEASE_0_6)).await;
-}
-
-async fn upgrade_during_split(release: Release) {
     let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
     cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
-    let staff = Staff::configure(&mut cluster, release).await;
+    let staff = Staff::configure(&mut cluster).await;
     cluster.write_configs();
-    start(&mut cluster, &[Build::Released(release); 3]).await;
+    start(&mut cluster, &[Build::Released; 3]).await;
     await_control_group(&cluster).await;
     let mut traffic = Box::pin(Traffic::begin(&cluster, staff)).await;
     traffic.more().await;

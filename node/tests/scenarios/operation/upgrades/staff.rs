@@ -1,12 +1,10 @@
 //! Sign-on and the people directory during a rolling upgrade: each node reads and changes what the other has
 //! written.
 
-use super::Release;
 use crate::support::provider::{Provider, text, with_credential};
 use crate::support::raw::Raw;
 use crate::support::{TestCluster, directory};
 use serde_json::{Value, json};
-use tim_core::feature::Feature;
 use tim_wire::extension::op;
 
 pub(super) struct Staff {
@@ -18,19 +16,16 @@ pub(super) struct Staff {
 }
 
 impl Staff {
-    /// Adds a provider and the directory to the configuration, if the release has them.
-    pub(super) async fn configure(cluster: &mut TestCluster, release: Release) -> Option<Self> {
-        if !release.enables(Feature::NameIndex) {
-            return None;
-        }
+    /// Adds a provider and the directory to the configuration.
+    pub(super) async fn configure(cluster: &mut TestCluster) -> Self {
         let provider = Provider::start().await;
         cluster.extra += &provider.entry("staff", "");
         cluster.extra += directory::ENABLED;
-        Some(Self {
+        Self {
             provider,
             ports: [cluster.port(0), cluster.port(1)],
             users: Vec::new(),
-        })
+        }
     }
 
     async fn sign_on(&self, port: u16, user: &str, device: &str) -> Value {

@@ -16,7 +16,7 @@ pub(super) struct Traffic {
     room: TalkingRoom,
     /// On nodes 0 and 1.
     apps: [App; 2],
-    staff: Option<Staff>,
+    staff: Staff,
 }
 
 struct App {
@@ -44,7 +44,7 @@ impl App {
 }
 
 impl Traffic {
-    pub(super) async fn begin(cluster: &TestCluster, staff: Option<Staff>) -> Self {
+    pub(super) async fn begin(cluster: &TestCluster, staff: Staff) -> Self {
         let mut pairs = Vec::new();
         for number in 0..6 {
             pairs.push(Pair::begin(cluster, number, Duration::from_millis(50)).await);
@@ -70,9 +70,7 @@ impl Traffic {
         self.apps.reverse();
         let apps = Box::pin(converse(&mut self.apps));
         tokio::join!(more_of_each(&self.pairs, 30), self.room.more(3), apps);
-        if let Some(staff) = &mut self.staff {
-            Box::pin(staff.more()).await;
-        }
+        Box::pin(self.staff.more()).await;
     }
 
     /// Stops, and checks that no message was lost, duplicated or reordered.
