@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
 use crate::support::administered::make_token;
-use crate::support::eventually;
 use crate::support::federation::test_peer::{TestPeer, shipment};
 use crate::support::federation::users::{Master, Owner, User, add_standby, befriend, ciphertext, join};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use crate::support::{eventually, sqlite};
 use serde_json::Value;
 use std::time::Duration;
 use tim_catalogue::node::{PEER_STORAGE_FULL, REMOTE_STORAGE_FULL};
@@ -311,4 +311,42 @@ async fn restored_host_fetches_cursors_from_the_other_host() {
         "{:?}",
         alice.inbox
     );
+}
+
+/// The events of a hosted address name no payer, like all events in old data.
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn count_of_older_events_charges_nothing_for_a_hosted_address() {
+    let mut net = Federation::prepare(&[1, 1]);
+    net.run_all().await;
+    let (_, mut alice) = join(&net, BETA, "alice", ALICE).await;
+    let (_, mut bob) = join(&net, BETA, "bob", BOB).await;
+    befriend(&mut alice, &mut bob).await;
+    let mut owner = add_standby(&net, (BETA, ALPHA), "standby", ALICE).await;
+    let mut standby = owner.open("laptop").await;
+    deliver(&mut alice, &mut standby, &bob.id, &"1".repeat(50_000)).await;
+    deliver(&mut bob, &mut standby, &alice.id, &"2".repeat(50_000)).await;
+    net.kill(ALPHA);
+    let data = net[ALPHA].directory.path().join("data");
+    let charged = || sqlite::sum(&data, "SELECT COALESCE(SUM(bytes), 0) FROM tim_remote_usage");
+    assert!(
+        (100_000..150_000).contains(&charged()),
+        "only Bob's message is charged"
+    );
+
+    for database in &net[ALPHA].databases {
+        sqlite::query(
+            &data.join(format!("{database}.db")),
+            "DELETE FROM tim_remote_usage",
+        );
+    }
+    net.run(ALPHA).await;
+    net[ALPHA].advance(Duration::from_secs(30)).await;
+    let counted = "SELECT COUNT(*) FROM tim_remote_usage WHERE item = zeroblob(16)";
+    let conversations = sqlite::sum(&data, "SELECT COUNT(*) FROM tim_replica");
+    eventually("every conversation is counted", async || {
+        sqlite::sum(&data, counted) == conversations
+    })
+    .await;
+    assert!(charged() < 50_000, "{} bytes", charged());
 }
