@@ -113,7 +113,8 @@ impl Identity {
             origin: self.cluster(),
             sender,
             scope: message.conversation().scope(sender),
-            mid: Mid(target.mid.0.saturating_add(1)),
+            // One tick later. The lowest byte is an origin, which must not wrap to 0.
+            mid: Mid(target.mid.0.saturating_add(1 << 8)),
             deps: vec![EventRef {
                 id: NO_EVENT,
                 ..target
@@ -126,6 +127,45 @@ impl Identity {
             client_id: None,
             body_hash: Header::hash_body(&[]),
             record: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Ed25519Key;
+    use std::sync::Arc;
+
+    #[test]
+    fn eraser_is_valid_for_a_message_of_every_origin() {
+        let identity = Identity {
+            network: "example".to_owned(),
+            key: Arc::new(Ed25519Key::from_seed(&[1; 32])),
+        };
+        let sender = Address([7; 32]);
+        for origin in 1..=255 {
+            let target = EventRef {
+                mid: Mid(Mid::FIRST_EVENT.0 + origin),
+                id: MessageKey([1; 16]),
+            };
+            let message = Header {
+                origin: identity.cluster(),
+                sender,
+                scope: Scope::Direct(Address([8; 32])),
+                mid: target.mid,
+                deps: Vec::new(),
+                operation: Operation::Message,
+                kind: EntryKind::Message,
+                target: None,
+                writes: Vec::new(),
+                sender_class: DeviceClass(0),
+                client_id: None,
+                body_hash: Header::hash_body(b"text"),
+                record: None,
+            };
+            let eraser = identity.eraser(sender, target, &message);
+            assert_eq!(eraser.validate(), Ok(()), "origin {origin}");
         }
     }
 }
