@@ -15,6 +15,7 @@ mod staff;
 mod traffic;
 
 use crate::support::database::{Kind, Server};
+use crate::support::load::Pair;
 use crate::support::{TestCluster, Wait, http, operator, repartition, replace_file};
 use serde_json::Value;
 use staff::Staff;
@@ -37,6 +38,8 @@ const RELEASE_KNOWS_SCHEMA: bool = true;
 enum Build {
     /// The last release.
     Released,
+    /// The last release, holding the level below the floor.
+    ReleasedBelowFloor,
     Current,
     /// The current build, holding the last release's level.
     Holding,
@@ -44,11 +47,18 @@ enum Build {
 
 fn spawn(cluster: &mut TestCluster, index: usize, build: Build) {
     let mut command = Command::new(match build {
-        Build::Released => std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`"),
+        Build::Released | Build::ReleasedBelowFloor => {
+            std::env::var("TIM_TEST_RELEASED_NODE").expect("run `e2e/test-all.sh upgrade`")
+        }
         Build::Current | Build::Holding => env!("CARGO_BIN_EXE_tim-node").to_owned(),
     });
-    if matches!(build, Build::Holding) {
-        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", RELEASE_LEVEL.to_string());
+    let hold = match build {
+        Build::Released | Build::Current => None,
+        Build::ReleasedBelowFloor => Some(FeatureLevel::FLOOR.0 - 1),
+        Build::Holding => Some(RELEASE_LEVEL),
+    };
+    if let Some(level) = hold {
+        command.env("TIM_UPGRADE__HOLD_FEATURE_LEVEL", level.to_string());
     }
     command
         .args(["run", "--config"])
@@ -211,6 +221,35 @@ async fn full_rolling_upgrade_from_the_release_under_load() {
     }
     roll(&mut cluster, &mut traffic, &[2], Build::Current).await;
     Box::pin(traffic.check(&cluster)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_rolling_upgrade_waits_while_the_release_holds_a_level_below_the_floor() {
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]);
+    cluster.write_configs();
+    start(&mut cluster, &[Build::ReleasedBelowFloor; 3]).await;
+    let pair = Pair::bound(&cluster, [0, 1], 0, Duration::from_millis(50)).await;
+    cluster.terminate(2).await;
+    spawn(&mut cluster, 2, Build::Current);
+    let refused = |code, body: &str| code == 503 && body.contains("TIM-S211");
+    cluster.until(2, "/readyz", "refused", refused).await;
+    let raise_would_end = Instant::now() + Duration::from_millis(2 * tim_core::feature::upgrade::SETTLE_MS);
+    while Instant::now() < raise_would_end {
+        pair.more(10).await;
+    }
+    let level = &cluster.status(0).await["featureLevel"]["active"];
+    assert_eq!(*level, FeatureLevel::FLOOR.0 - 1);
+
+    // The remedy: the released nodes raise the level once they no longer hold it.
+    for index in 0..2 {
+        cluster.terminate(index).await;
+        spawn(&mut cluster, index, Build::Released);
+        cluster.ready(index).await;
+    }
+    cluster.ready(2).await;
+    pair.more(10).await;
+    pair.check().await;
 }
 
 /// Returns the error code, if the split is refused.

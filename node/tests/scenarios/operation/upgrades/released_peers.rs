@@ -9,7 +9,9 @@ use crate::support::federation::users::{
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::{request, with_peer};
 use crate::support::people::{OPEN, to_room};
-use crate::support::person::{Person, business_request, direct, nodes_query, room_change};
+use crate::support::person::{
+    DIRECT_HISTORY, Person, business_request, direct, nodes_query, room_change, texts,
+};
 use crate::support::provider::with_credential;
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, http, loud_lines, replace_file};
@@ -468,7 +470,7 @@ async fn share_accounts(sites: &Deployment, token: &str) {
 }
 
 /// Returns two data centres on the release, and their admin token.
-async fn released_deployment() -> (Deployment, String) {
+async fn released_deployment(build: Build) -> (Deployment, String) {
     let mut sites = Deployment::default();
     let (token, lines) = make_token("admin", "admin");
     for _ in [EAST, WEST] {
@@ -479,7 +481,7 @@ async fn released_deployment() -> (Deployment, String) {
         sites.adopt(site);
     }
     for site in [EAST, WEST] {
-        spawn(&mut sites[site], 0, Build::Released);
+        spawn(&mut sites[site], 0, build);
     }
     sites.run_all().await;
     (sites, token)
@@ -495,7 +497,7 @@ async fn open_both(sites: &Deployment) -> (Person, Person) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_registrar_decides_until_it_is_upgraded() {
-    let (mut sites, _) = released_deployment().await;
+    let (mut sites, _) = released_deployment(Build::Released).await;
     sites.adopt(cluster());
     spawn(&mut sites[NORTH], 0, Build::Released);
     sites.run_all().await;
@@ -531,7 +533,7 @@ async fn full_released_registrar_decides_until_it_is_upgraded() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
 async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
-    let (mut sites, token) = released_deployment().await;
+    let (mut sites, token) = released_deployment(Build::Released).await;
     let (mut alice, mut bob) = open_both(&sites).await;
     alice.add_friend(&bob.id).await;
     bob.notice(business::ADD_ROSTER).await;
@@ -585,4 +587,39 @@ async fn full_released_data_center_replicates_before_and_after_its_upgrade() {
         download(&sites[WEST], &mut bob, &alice.id, early).await,
         "released"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the released node; run `e2e/test-all.sh upgrade`"]
+async fn full_data_center_below_the_floor_gets_its_backlog_after_its_upgrade() {
+    let (mut sites, _) = released_deployment(Build::ReleasedBelowFloor).await;
+    let (mut alice, mut bob) = open_both(&sites).await;
+    alice.add_friend(&bob.id).await;
+    bob.notice(business::ADD_ROSTER).await;
+    bob.add_friend(&alice.id).await;
+    alice.notice(business::FRIEND).await;
+    sites.in_sync().await;
+
+    replace(&mut sites[WEST], 0, Build::Current).await;
+    until_status(&sites[WEST], 0, "refusing the link", |status| {
+        status.to_string().contains("is below feature level 7")
+    })
+    .await;
+    let mut bob = open_session(&sites[WEST], "bob").await;
+    alice.says(&bob.id, "from east").await;
+    bob.says(&alice.id, "from west").await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let history = async |reader: &mut Person, peer: &str| {
+        let mut found = texts(reader.newest(DIRECT_HISTORY, peer, 10).await);
+        found.retain(|text| text.starts_with("from "));
+        found
+    };
+    assert_eq!(history(&mut alice, &bob.id).await, ["from east"]);
+    assert_eq!(history(&mut bob, &alice.id).await, ["from west"]);
+
+    replace(&mut sites[EAST], 0, Build::Current).await;
+    sites.in_sync().await;
+    let (mut alice, mut bob) = open_both(&sites).await;
+    assert_eq!(history(&mut alice, &bob.id).await, ["from west", "from east"]);
+    assert_eq!(history(&mut bob, &alice.id).await, ["from west", "from east"]);
 }
