@@ -33,7 +33,6 @@ pub mod mailboxes;
 pub mod messenger;
 mod network;
 pub mod nginx;
-pub mod older_node;
 pub mod operator;
 pub mod operators;
 pub mod people;
