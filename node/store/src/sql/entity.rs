@@ -331,7 +331,6 @@ entities! {
     }
 
     /// The position up to which `tim_segment_account` is complete for a conversation. Without a row, it is 0.
-    /// A row in slot 0 whose `conversation` is all zeros says that the mentions in old entries are indexed.
     SegmentProgress, segment_progress, SEGMENT_PROGRESS = "tim_segment_progress" {
         key: { slot: RowSlot, conversation: KeyedId },
         columns: { up_to: i64 },

@@ -22,7 +22,7 @@ use index::Index;
 
 pub(crate) use index::migrate_empty;
 pub use progress::is_migrated;
-pub(crate) use progress::{Backfill, backfills};
+pub(crate) use progress::{Backfill, backfills, is_recorded, record};
 
 /// The online migrations of this version, in order. A released step never changes; add new ones at the end.
 pub const STEPS: &[Step] = &[
@@ -240,7 +240,7 @@ impl Runner<'_> {
         let mut batches = backfill::Batches::new(self.pace);
         self.database
             .transact(Access::Write, async |transaction| {
-                progress::register(transaction, self.step).await
+                progress::register(transaction, self.step.name).await
             })
             .await?;
         let index = Index::of(self.step, self.database.engine());

@@ -1,14 +1,13 @@
 //! Indexes the mentions in the entries that were stored before the index existed.
 //!
 //! One scan covers all slots in their order, and passes a fence with every query, so a repartition hides no
-//! conversation from it. A row of slot 0 records its end, and moves with that slot into other databases and
-//! into backups.
+//! conversation from it. The database of slot 0 records its end. After a restore, or a move of that slot, it
+//! runs once more.
 
 use tim_core::id::{Epoch, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
-use crate::sql::column::{KeyedId, RowSlot};
-use crate::sql::entity::{self, CONVERSATION, SEGMENT_PROGRESS};
+use crate::sql::entity::{self, CONVERSATION};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
@@ -16,21 +15,19 @@ use crate::sql::log::{self, Content, Piece};
 use crate::sql::rows::{Behind, condition};
 use crate::sql::store::Database;
 use crate::system::job::KeyCursor;
+use crate::system::migration::online;
 use crate::tables::segment::{self, SEGMENT};
 
-/// The key in `tim_segment_progress` of the row that records the end. No conversation has it.
-const END_KEY: (Slot, RowKey) = (Slot(0), [0; 16]);
+/// Its name among the online migrations.
+const MIGRATION: &str = "j0001_index_mentions";
 const PAGE_CONVERSATIONS: usize = 200;
 
 /// Returns whether a scan has covered every conversation. The database must hold slot 0.
 pub async fn is_complete(database: &Database, epoch: Epoch) -> Result<bool, StoreError> {
     database
-        .read(async |transaction| {
-            transaction.admit_all(&[END_KEY.0], epoch, Access::Read).await?;
-            let text = "SELECT up_to FROM tim_segment_progress WHERE slot = ? AND conversation = ?";
-            let values = segment::key_values(END_KEY, &[]);
-            let row: Option<u64> = transaction.first(SEGMENT_PROGRESS.select(), text, values).await?;
-            Ok(row.is_some())
+        .transact(Access::Read, async |transaction| {
+            transaction.admit_all(&[Slot(0)], epoch, Access::Read).await?;
+            online::is_recorded(transaction, MIGRATION).await
         })
         .await
 }
@@ -39,14 +36,8 @@ pub async fn is_complete(database: &Database, epoch: Epoch) -> Result<bool, Stor
 pub async fn complete(database: &Database, epoch: Epoch) -> Result<(), StoreError> {
     database
         .transact(Access::Write, async |transaction| {
-            transaction.admit_all(&[END_KEY.0], epoch, Access::Write).await?;
-            let row = entity::SegmentProgress {
-                slot: RowSlot(END_KEY.0),
-                conversation: KeyedId(END_KEY.1),
-                up_to: 0,
-                version: 1,
-            };
-            transaction.insert_absent(vec![row]).await.map(drop)
+            transaction.admit_all(&[Slot(0)], epoch, Access::Write).await?;
+            online::record(transaction, MIGRATION).await
         })
         .await
 }

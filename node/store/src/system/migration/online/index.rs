@@ -168,7 +168,7 @@ impl Runner<'_> {
                     state(transaction, self.step, index).await?
                 };
                 if index.next(&state).is_none() {
-                    mark_done(transaction, self.step).await?;
+                    mark_done(transaction, self.step.name).await?;
                 }
                 Ok((instead, state))
             })
@@ -234,15 +234,15 @@ pub(crate) async fn migrate_empty(transaction: &Transaction, level: FeatureLevel
         if !step.applies_to(engine) {
             continue;
         }
-        register(transaction, step).await?;
-        if is_done(transaction, step).await? {
+        register(transaction, step.name).await?;
+        if is_done(transaction, step.name).await? {
             continue;
         }
         if let Some(statement) = index.next(&state(transaction, step, &index).await?) {
             let blocking = statement.replacen(" CONCURRENTLY", "", 1);
             transaction.run_plain(summary("MIGRATE", ""), &blocking).await?;
         }
-        mark_done(transaction, step).await?;
+        mark_done(transaction, step.name).await?;
     }
     Ok(())
 }

@@ -38,13 +38,24 @@ pub async fn is_migrated(database: &Database, step: &Step) -> Result<bool, Store
     }
     database
         .transact(Access::Read, async |transaction| {
-            Ok(has_table(transaction, TABLE).await? && is_done(transaction, step).await?)
+            is_recorded(transaction, step.name).await
         })
         .await
 }
 
+/// Returns whether this database records the migration of that name as complete.
+pub(crate) async fn is_recorded(transaction: &Transaction, name: &str) -> Result<bool, StoreError> {
+    Ok(has_table(transaction, TABLE).await? && is_done(transaction, name).await?)
+}
+
+/// Records the end of a migration that a job has carried out, because SQL alone cannot.
+pub(crate) async fn record(transaction: &Transaction, name: &str) -> Result<(), StoreError> {
+    register(transaction, name).await?;
+    mark_done(transaction, name).await
+}
+
 /// Creates the table and the step's row unless they exist.
-pub(super) async fn register(transaction: &Transaction, step: &Step) -> Result<(), StoreError> {
+pub(super) async fn register(transaction: &Transaction, name: &str) -> Result<(), StoreError> {
     let (bytes, insert, suffix) = match transaction.engine() {
         Engine::Sqlite => ("BLOB", "INSERT", " ON CONFLICT DO NOTHING"),
         Engine::Postgres => ("BYTEA", "INSERT", " ON CONFLICT DO NOTHING"),
@@ -63,7 +74,7 @@ pub(super) async fn register(transaction: &Transaction, step: &Step) -> Result<(
         }
         transaction.run_plain(summary("MIGRATE", TABLE), create).await?;
     }
-    let values = params![step.name];
+    let values = params![name];
     transaction.run(summary("INSERT", TABLE), insert, values).await?;
     Ok(())
 }
@@ -82,7 +93,7 @@ impl Runner<'_> {
         Ok(
             if transaction.run(summary("UPDATE", TABLE), &text, values).await? == 1 {
                 None
-            } else if is_done(transaction, self.step).await? {
+            } else if is_done(transaction, self.step.name).await? {
                 Some(Outcome::Done)
             } else {
                 Some(Outcome::Wait)
@@ -91,18 +102,18 @@ impl Runner<'_> {
     }
 }
 
-pub(super) async fn is_done(transaction: &Transaction, step: &Step) -> Result<bool, StoreError> {
+pub(super) async fn is_done(transaction: &Transaction, name: &str) -> Result<bool, StoreError> {
     let text = format!("SELECT done FROM {TABLE} WHERE name = ? AND done = 1");
     let rows = transaction
-        .rows(summary("SELECT", TABLE), &text, params![step.name])
+        .rows(summary("SELECT", TABLE), &text, params![name])
         .await?;
     Ok(!rows.is_empty())
 }
 
-pub(super) async fn mark_done(transaction: &Transaction, step: &Step) -> Result<(), StoreError> {
+pub(super) async fn mark_done(transaction: &Transaction, name: &str) -> Result<(), StoreError> {
     let text = format!("UPDATE {TABLE} SET done = 1 WHERE name = ?");
     transaction
-        .run(summary("UPDATE", TABLE), &text, params![step.name])
+        .run(summary("UPDATE", TABLE), &text, params![name])
         .await?;
     Ok(())
 }
