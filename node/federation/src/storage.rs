@@ -242,13 +242,23 @@ impl Ledger {
     }
 
     /// Records a measurement. One that lacks a database frees nothing.
-    pub fn finish_measurement(&mut self, usage: StorageUsage, is_complete: bool) {
-        if is_complete {
-            self.measured = usage;
-            self.earlier = StorageUsage::default();
-        } else {
+    pub fn finish_measurement(&mut self, mut usage: StorageUsage, is_complete: bool) {
+        if !is_complete {
             self.measured.merge(usage, u64::max);
+            return;
         }
+        // The databases were read during other writes, which stay in `reserved` and `recent`. A single node
+        // finds those that the sums include by their unexplained growth, and counts them once. With several
+        // nodes, that growth can be another's, so they count twice until the next measurement.
+        if self.nodes == 1 {
+            for (&quota, bytes) in &mut usage.0 {
+                let explained = self.measured.get(quota).saturating_add(self.earlier.get(quota));
+                let concurrent = self.reserved.get(quota).saturating_add(self.recent.get(quota));
+                *bytes -= bytes.saturating_sub(explained).min(concurrent);
+            }
+        }
+        self.measured = usage;
+        self.earlier = StorageUsage::default();
     }
 
     /// Returns whether the last measurement has reached the total quota.
@@ -317,6 +327,42 @@ mod tests {
             }
             ledger.finish_measurement(StorageUsage::default(), is_complete);
             assert_eq!(ledger.reserve(one, 1, false).is_ok(), fits);
+        }
+    }
+
+    /// Returns the free bytes of an account after a measurement that finds `found` bytes. The account has 50
+    /// bytes from the last one, 10 from before this one began, and 20 from a write during it.
+    fn free_after_concurrent_write(nodes: usize, is_settled: bool, found: u64) -> u64 {
+        let one = payer(1, 1);
+        let usage = |bytes| {
+            let mut usage = StorageUsage::default();
+            usage.add(Some(one), bytes);
+            usage
+        };
+        let mut ledger = measured(&usage(50), nodes);
+        ledger.reserve(one, 10, false).unwrap();
+        ledger.settle(one, 10, true);
+        ledger.begin_measurement(LIMITS, nodes);
+        ledger.reserve(one, 20, false).unwrap();
+        if is_settled {
+            ledger.settle(one, 20, true);
+        }
+        ledger.finish_measurement(usage(found), true);
+        let mut sizes = (0..=LIMITS.account).rev();
+        sizes
+            .find(|bytes| ledger.reserve(one, *bytes, false).is_ok())
+            .unwrap()
+    }
+
+    #[test]
+    fn single_node_counts_a_write_during_a_measurement_once() {
+        for is_settled in [false, true] {
+            let free = |nodes, found| free_after_concurrent_write(nodes, is_settled, found);
+            assert_eq!(free(1, 60), 80, "the measurement has missed the write");
+            assert_eq!(free(1, 80), 80, "the measurement includes the write");
+            assert_eq!(free(1, 110), 50, "further growth counts");
+            assert_eq!(free(1, 30), 110, "erased data frees space");
+            assert_eq!(free(2, 80), 60, "the growth can be another node's");
         }
     }
 

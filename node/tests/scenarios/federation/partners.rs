@@ -266,27 +266,20 @@ async fn guest_uses_its_partners_disk_quota_and_is_handed_back_after_the_partner
     let mut guest = pass.log_in(&net, BETA).await.unwrap();
     net.nothing_owed().await;
 
-    // A message that commits during a measurement counts twice until the next one, so a refusal can be
-    // temporary. The guest retries, as a client would.
-    let text = "x".repeat(5_000);
     let mut stored = 0;
-    let mut message = guest.encrypt(&bob.id, &text).await;
-    eventually("the quota refuses, and the standby is full", async || {
-        let refusal = loop {
-            match guest.submit(&message).await {
-                Ok(_) => stored += 1,
-                Err(refusal) => break refusal,
-            }
-            assert!(stored < 40, "the quota does not apply");
-            message = guest.encrypt(&bob.id, &text).await;
-        };
-        assert_error(Some(refusal), REMOTE_STORAGE_FULL.code);
-        owner.network().await.standby_state.as_deref() == Some(standby::FULL)
-    })
-    .await;
+    let refusal = loop {
+        let message = guest.encrypt(&bob.id, &"x".repeat(5_000)).await;
+        match guest.submit(&message).await {
+            Ok(_) => stored += 1,
+            Err(refusal) => break refusal,
+        }
+        assert!(stored < 40, "the quota does not apply");
+    };
+    assert_error(Some(refusal), REMOTE_STORAGE_FULL.code);
     assert!(stored > 10, "{stored}");
     guest.client.close().await;
     bob.client.close().await;
+    owner.until_standby(standby::FULL).await;
 
     net.configure(BETA, |site| site.partners.clear());
     owner.until_standby(standby::ENDING).await;
