@@ -149,7 +149,8 @@ async fn mariadb_that_does_not_flush_gets_a_warning_and_its_crash_is_a_rewind() 
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     alice.send_text(&bob, "kept").await;
-    let warned = cluster.status(0).await.to_string();
+    // The node checks the server's settings in the background.
+    let warned = cluster.until_text(0, "/status", "TIM-S210").await;
     let count = |server: &Server| {
         server
             .sql_in(&database, "SELECT COUNT(*) FROM tim_message")
@@ -169,10 +170,7 @@ async fn mariadb_that_does_not_flush_gets_a_warning_and_its_crash_is_a_rewind() 
         cluster.status(0).await["rewind"]["databases"][0]["cause"],
         "lostCommits"
     );
-    assert!(
-        warned.contains("TIM-S210") && warned.contains("innodb_flush_log_at_trx_commit = 2"),
-        "{warned}"
-    );
+    assert!(warned.contains("innodb_flush_log_at_trx_commit = 2"), "{warned}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
