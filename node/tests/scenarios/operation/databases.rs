@@ -8,7 +8,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::person::texts;
-use crate::support::repartition::split_request;
+use crate::support::repartition::{await_control_group, split_request};
 use crate::support::{TestCluster, operator, raw, replace_file};
 use std::time::Duration;
 use tim_core::id::AccountId;
@@ -236,6 +236,8 @@ async fn unavailable_database_affects_only_its_slots() {
 async fn starts_without_a_database(lose_the_control_group: bool) {
     let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
     let people = people(&cluster).await;
+    // Without a stored map, the node would read the fences in both cases.
+    Box::pin(await_control_group(&cluster)).await;
     cluster.terminate(0).await;
     if lose_the_control_group {
         std::fs::remove_dir_all(cluster.nodes[0].directory.join("state")).unwrap();
