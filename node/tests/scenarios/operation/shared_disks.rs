@@ -16,6 +16,8 @@ const BESIDE_RESERVE_MEBIBYTES: u64 = 64 + 4 + 12;
 const EMPTY_BYTES_MAX: u64 = 2 << 20;
 /// MariaDB stores a larger message outside its page, and can abort if that fills the disk.
 const IN_PAGE_BYTES: usize = 7_000;
+/// Messages that are sent together share commits. This many fit in a new session's window.
+const PIPELINED: usize = 10;
 
 /// Moves 20 MB of messages from the first DSN to the second, which do not fit on their disk.
 async fn check(disk: &SmallDisk, dsns: [String; 2], message_bytes: usize, target_bytes: impl Fn() -> u64) {
@@ -29,8 +31,13 @@ async fn check(disk: &SmallDisk, dsns: [String; 2], message_bytes: usize, target
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     let large = "x".repeat(message_bytes);
-    for _ in 0..20_000_000 / message_bytes {
-        alice.send_text(&bob, &large).await;
+    for _ in 0..20_000_000_usize.div_ceil(PIPELINED * message_bytes) {
+        for _ in 0..PIPELINED {
+            alice.say(&bob, &large).await;
+        }
+        for _ in 0..PIPELINED {
+            alice.skip_to_text(&large).await;
+        }
     }
 
     disk.leave(BESIDE_RESERVE_MEBIBYTES);
