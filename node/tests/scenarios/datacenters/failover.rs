@@ -3,7 +3,7 @@
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::load::at;
 use crate::support::raw::DOMAIN;
-use crate::support::{TestCluster, WAIT_TIMEOUT, Wait};
+use crate::support::{TestCluster, WAIT_TIMEOUT, Wait, eventually, sqlite};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tim_client::{Client, Credentials, Event, Events, Options};
@@ -56,6 +56,16 @@ async fn history(client: &Client, peer: &str) -> BTreeSet<(i64, usize)> {
     }
 }
 
+/// Waits until west has stored that both accounts have confirmed the early messages.
+async fn await_cursors_in_west(deployment: &Deployment) {
+    let sum = |site: usize, sql: &str| sqlite::sum(&deployment[site].directory.path().join("data"), sql);
+    // No other conversation is that long.
+    let newest = format!("SELECT COALESCE(MAX(seq), 0) FROM tim_message WHERE seq >= {EARLY}");
+    let newest = sum(EAST, &newest);
+    let cursors = format!("SELECT COUNT(*) FROM tim_member WHERE position >= {newest}");
+    eventually("the cursors arrive", async || sum(WEST, &cursors) == 2).await;
+}
+
 /// Kills real processes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
@@ -75,8 +85,7 @@ async fn clients_of_a_killed_data_center_fail_over_and_lose_nothing() {
         submit(number).await.unwrap().await.unwrap();
     }
     receive(&bob, &mut events, &mut counts, EARLY).await;
-    // Confirmations that are this old must have reached the other data centre.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    await_cursors_in_west(&deployment).await;
     deployment.in_sync().await;
 
     // The latency leaves acknowledged messages behind in east, and makes west store some of the resent ones
