@@ -173,6 +173,7 @@ fn released_split_resumes_its_copy_and_completes() {
     for release in fixture::releases_with("split-copying").unwrap() {
         let extracted = Extracted::new(&release, "split-copying");
         let Extracted { place, facts, .. } = &extracted;
+        write_manifest(place, &runtime.block_on(serve_webhook(Arc::default())));
         extracted.run("up chat.yaml --detach --timeout=10m");
         extracted.run("repartition throttle chat --rows-per-second 0");
         await_that("the upper range is in d1", || {
