@@ -9,7 +9,6 @@ mod messages;
 mod resolver;
 mod state;
 
-use crate::access::AccessControl;
 use crate::accounts::Accounts;
 use crate::attachments::{Attachments, UploadBody};
 use crate::error::Error;
@@ -33,7 +32,6 @@ const RECORDS_PER_TURN: usize = 64;
 pub struct Importer {
     runtime: Arc<Runtime>,
     accounts: Arc<Accounts>,
-    access: Arc<AccessControl>,
     attachments: Arc<Attachments>,
     state: State,
 }
@@ -42,13 +40,11 @@ impl Importer {
     pub(crate) fn new(
         runtime: &Arc<Runtime>,
         accounts: &Arc<Accounts>,
-        access: &Arc<AccessControl>,
         attachments: &Arc<Attachments>,
     ) -> Self {
         Self {
             runtime: Arc::clone(runtime),
             accounts: Arc::clone(accounts),
-            access: Arc::clone(access),
             attachments: Arc::clone(attachments),
             state: State::default(),
         }

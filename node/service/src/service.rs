@@ -86,7 +86,7 @@ impl Service {
             .then(|| signing::watch(&runtime.health, "calls.turn_secret_file", &calls.turn_secret_file));
         Self {
             streams: Arc::new(Streams::new(&runtime, &accounts, &access, &send_path)),
-            importer: Importer::new(&runtime, &accounts, &access, &attachments),
+            importer: Importer::new(&runtime, &accounts, &attachments),
             account_index: Arc::new(AccountIndex::new(&runtime, &accounts, &access)),
             default_rooms: Arc::new(DefaultRooms::new(&runtime, &send_path)),
             history: History::new(&runtime, &accounts, &access),

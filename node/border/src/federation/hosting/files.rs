@@ -158,10 +158,7 @@ impl Attempt<'_> {
     ) -> Result<(), Retry> {
         let pass = self.federation.service.addresses.files_pass(self.address).await?;
         let pass = pass.filter(|pass| pass.other == other);
-        if is_due(pass.as_ref())
-            && !pass.as_ref().is_some_and(|pass| pass.is_final)
-            && is_enabled(self.federation)
-        {
+        if is_due(pass.as_ref()) && !pass.as_ref().is_some_and(|pass| pass.is_final) {
             let next = FilesPass {
                 last: pass.and_then(|pass| pass.last),
                 ..first_pass(other, false)
@@ -179,9 +176,7 @@ impl Attempt<'_> {
     /// Begins a new pass. Returns `false`, and does nothing, if there is nothing to offer.
     pub(super) async fn restart_offers(&self, other: ClusterId, is_final: bool) -> Result<bool, Retry> {
         let databases = &self.federation.runtime.databases;
-        if !is_enabled(self.federation)
-            || databases.attachment_usage(&self.address.account()).await?.files == 0
-        {
+        if databases.attachment_usage(&self.address.account()).await?.files == 0 {
             return Ok(false);
         }
         let task = Work::Files(Box::new(first_pass(other, is_final))).of(self.address);
