@@ -16,8 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{DatabaseName, Term};
 use crate::map::PartitionMap;
 use crate::repartition::{
-    Hold, Kind, MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings,
-    is_default,
+    Hold, MAX_ROLLBACK_WINDOW_SECONDS, MapChange, OperationId, Phase, Plan, Progress, Settings, is_default,
 };
 
 /// The maximum number of finished repartitions that are kept.

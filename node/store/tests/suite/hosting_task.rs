@@ -1,6 +1,5 @@
 //! The queue of work for hosted addresses.
 
-use tim_core::id::Epoch;
 use tim_federation::{Address, ClusterId};
 use tim_store::Database;
 use tim_store::hosting_task::{self, Kind, Next, Queued, Subject, Task, Work};

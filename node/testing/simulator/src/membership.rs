@@ -11,7 +11,7 @@ use tim_core::view::{NodeInfo, View};
 
 use crate::event::{Event, NodeIndex};
 use crate::node::Status;
-use crate::options::{MILLISECOND, Options, SECOND};
+use crate::options::{MILLISECOND, SECOND};
 use crate::world::World;
 
 /// Shortest time until a failed node is marked as failed.
@@ -52,7 +52,7 @@ impl Views {
             .clone()
     }
 
-    fn build(&mut self, names: &[NodeName], observer: NodeIndex, options: &Options) -> Arc<View> {
+    fn build(&mut self, names: &[NodeName], observer: NodeIndex) -> Arc<View> {
         let opinions = &self.opinions[observer];
         let nodes = opinions.iter().enumerate().filter_map(|(node, life)| {
             life.map(|boot| NodeInfo {
@@ -72,7 +72,7 @@ impl Views {
 impl World {
     /// Returns a node's current view.
     pub(crate) fn view_of(&mut self, observer: NodeIndex) -> Arc<View> {
-        self.views.build(&self.names, observer, &self.options)
+        self.views.build(&self.names, observer)
     }
 
     /// Schedules a delayed update for every observer whose view no longer matches reachability.

@@ -3,8 +3,8 @@
 use super::{Allowed, Decider};
 use crate::conversation::keys::previous_key_epoch;
 use crate::conversation::{
-    Grants, KeyOperation, MemberList, Operation, Refusal, Replication, RoomBody, RoomOperation, Standing,
-    Submission, Write, next_key_epoch,
+    Grants, KeyOperation, MemberList, Operation, Refusal, RoomBody, RoomOperation, Standing, Submission,
+    Write, next_key_epoch,
 };
 use crate::id::AccountId;
 use tim_wire::extension::message::ENCRYPTED_PLACEHOLDER;

@@ -82,7 +82,7 @@ async fn run(engine: Engine, seed: u64, steps: usize, policy: Policy) {
     let unpacked = Fresh::new(Engine::Sqlite).await;
     let packed = Fresh::new(engine).await;
     let mut model = Model {
-        databases: [unpacked.node().await, packed.node().await],
+        databases: [open(&unpacked).await, open(&packed).await],
         random: StdRng::seed_from_u64(seed),
         seed,
         now_ns: NOW_NS,

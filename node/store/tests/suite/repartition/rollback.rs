@@ -13,7 +13,7 @@ use tim_store::{
 use super::fixture::*;
 use crate::jobs::expire;
 use crate::replication::site::Site;
-use crate::support::{EPOCH, Engine, NOW_NS, Pair, database_name, on_every_engine};
+use crate::support::{EPOCH, Engine, Pair, database_name, on_every_engine};
 
 on_every_engine!(
     rollback_returns_every_write_and_deletion,
