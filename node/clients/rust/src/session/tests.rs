@@ -390,10 +390,7 @@ fn extension_requests_end_by_id_ack_timeout_or_disconnect() {
         ..TimResponse::default()
     };
     session
-        .receive(
-            tim_wire::extension::response_frame(&response, Encoding::Thrift),
-            start,
-        )
+        .receive(extension::response_frame(&response, Encoding::Thrift), start)
         .unwrap();
     let unknown_command = TimAck {
         tim_type: 98,
