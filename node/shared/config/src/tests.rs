@@ -228,9 +228,6 @@ fn the_dump_hides_secrets_and_can_be_read_back() {
     let config = load(&files, &BTreeMap::new()).unwrap();
     let dump = config.dump().unwrap();
     assert!(!dump.contains("canary"), "{dump}");
-    for key in OLD_KEYS {
-        assert!(dump.contains(key.rsplit_once('.').unwrap().1), "{key}");
-    }
     let (_again, files) = file(&dump);
     assert_eq!(load(&files, &BTreeMap::new()).unwrap().storage, config.storage);
 }

@@ -12,7 +12,6 @@ use tim_plan::{
     action::ObjectId,
     control_api::node_report,
     databases::{LIST_FILE, Usage, parse_list, unopened},
-    intent::Intent,
     objects::{DatabaseSecrets, SecretData, desired},
     observed::{NodeReport, RepartitionSummary},
     plan,

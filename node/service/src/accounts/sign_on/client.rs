@@ -8,7 +8,7 @@ use super::{Failure, Kind};
 use crate::accounts::jwt::Claims;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use hyper::header::{AUTHORIZATION, HeaderValue};
+use hyper::header::AUTHORIZATION;
 use hyper::{Request, Uri};
 use oauth2::basic::{
     BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType,

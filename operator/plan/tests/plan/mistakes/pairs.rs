@@ -1,6 +1,6 @@
 //! One input is wrong while another is revoked, corrected or scaled.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tim_plan::last_working::nodes_on_fallback;
 
 use super::{
