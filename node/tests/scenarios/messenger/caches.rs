@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::caches::{JOURNALS_READ_WITHIN, SCOPES, SyncedList, counted, sync_counts};
 use crate::support::database::{Kind, Server};
-use crate::support::messenger::{in_room, request};
+use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
 use crate::support::repartition::{self, await_control_group, split_request, until_phase};

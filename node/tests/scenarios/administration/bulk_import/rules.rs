@@ -2,7 +2,6 @@
 
 use super::{START_MS, id, import, room, send};
 use crate::support::administered::Administered;
-use crate::support::administered::Administered;
 use crate::support::person::{DIRECT_HISTORY, history};
 use crate::support::raw::DOMAIN;
 use crate::support::rewind::{Snapshot, acknowledge, await_scanned};
