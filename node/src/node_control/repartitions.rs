@@ -55,7 +55,7 @@ pub(super) async fn update(node: &Layers, message: api::UpdateRepartitionRequest
         ..Settings::default()
     };
     let operation = OperationId(message.operation_id.clone());
-    let updated = repartition::update(node, &node.control, operation, settings).await;
+    let updated = repartition::update(&node.control, operation, settings).await;
     reply(node, &message.operation_id, updated)
 }
 

@@ -239,7 +239,6 @@ fn plan(runtime: &Runtime, state: &ControlState, request: &Request) -> Result<Pl
 /// Replaces the settings of a repartition. The cutover policy and an earlier rollback request are kept.
 #[tim_macros::boxed]
 pub(crate) async fn update(
-    runtime: &Runtime,
     control: &ControlGroup,
     operation: OperationId,
     wanted: Settings,
