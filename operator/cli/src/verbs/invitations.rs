@@ -57,6 +57,7 @@ pub struct InvitationCode {
 
 #[derive(Deserialize)]
 struct Listed {
+    domain: Option<String>,
     registration: String,
     codes: Vec<InvitationCode>,
 }
