@@ -185,7 +185,7 @@ pub(super) async fn becomes<T: std::fmt::Debug>(
 }
 
 /// Waits for a list entry that fits.
-pub(super) async fn listed(messenger: &Messenger, fits: impl Fn(&tim_app::Conversation) -> bool) {
+pub(super) async fn listed(messenger: &Messenger, fits: impl Fn(&Conversation) -> bool) {
     let list = messenger.conversations();
     becomes(async || list.snapshot().await, |list| list.iter().any(&fits)).await;
 }
