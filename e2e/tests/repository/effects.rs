@@ -8,7 +8,7 @@ use crate::error_codes::{Source, capitalised_words, has_word, sources};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Keys that reach the node through a method of their section, as (type, field, method).
-const READ_THROUGH_METHODS: [(&str, &str, &str); 12] = [
+const READ_THROUGH_METHODS: [(&str, &str, &str); 11] = [
     ("ChatPage", "accent_color", "accents"),
     ("ChatPage", "dark_accent_color", "accents"),
     ("S3", "endpoint", "endpoint_url"),

@@ -25,7 +25,7 @@ use super::arriving;
 use super::report::{AppFigures, Checks, Figures};
 use super::sending::sleep_until;
 use super::server_load::{ServerFigures, ServerLoad};
-use crate::arguments::{BenchClients, BenchPhase};
+use crate::arguments::BenchPhase;
 use crate::failure::{Failure, Outcome};
 use behaviour::Behaviour;
 use checker::Record;

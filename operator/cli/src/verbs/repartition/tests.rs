@@ -312,7 +312,7 @@ fn preview_queues_a_move_as_the_planner_will() {
         assert_eq!(
             lines.contains(&queued),
             is_queued,
-            "level {limit}, {databases:?}: {lines:#?}"
+            "limit {limit}, {databases:?}: {lines:#?}"
         );
     }
 }
