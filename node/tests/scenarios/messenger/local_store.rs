@@ -42,7 +42,7 @@ async fn log_in(cluster: &TestCluster) -> Box<Raw> {
 
 fn of_room(list: &SyncedList) -> Markers {
     let mut items = list.conversations.iter();
-    Markers::of(&items.find(|item| item.room.is_some()).unwrap().clone().into())
+    Markers::of(items.find(|item| item.room.is_some()).unwrap())
 }
 
 impl Phone {

@@ -22,7 +22,7 @@ async fn newest(fetcher: &Fetcher, account: &str, state: &[u8]) -> String {
 }
 
 async fn error_code(fetcher: &Fetcher, op: &str) -> Option<i32> {
-    match Box::pin(fetcher.call(request(op).into())).await {
+    match fetcher.call(request(op)).await {
         Err(AccountError::Refused(rejection)) => Some(rejection.number),
         other => other.unwrap().error?.code,
     }
