@@ -220,7 +220,7 @@ fn date(text: &str, order: Option<DateOrder>) -> Result<Date, Refusal> {
     };
     let parts: Vec<&str> = text
         .split(|mark: char| mark.is_whitespace() || "/.-,年月日".contains(mark))
-        .filter(|part| !part.is_empty() && !lists("at of", part) && !is_weekday(part))
+        .filter(|part| !part.is_empty() && !lists("at of tues thur thurs", part) && !is_weekday(part))
         .map(without_suffix)
         .collect();
     let [first, second, third] = parts[..] else {
