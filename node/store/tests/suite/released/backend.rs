@@ -3,7 +3,7 @@
 
 use tim_core::border::account::profile::declared_name;
 use tim_core::budget::Usage;
-use tim_core::conversation::EntryKind;
+use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::Mid;
 use tim_core::inbox::{Mentioned, Visibility};
 use tim_store::history::{self, MentionQuery};
@@ -29,6 +29,20 @@ async fn released_blocks_names_and_mentions_are_read_whole(engine: Engine) {
         released.read_reminders().await;
         released.read_budgets().await;
     }
+}
+
+/// Stands in for the node, which decodes the bodies. Only the release's index then tells the accounts apart.
+fn mention_of_everyone(entry: &Entry) -> Option<Mentioned> {
+    let edited = if contains(&entry.body, "tim.mentions") {
+        None
+    } else if entry.kind == EntryKind::RoomEdit && contains(&entry.body, "tim.added_mentions") {
+        // The scenario's edit follows its message directly.
+        Some(Mid(entry.mid().0 - 1))
+    } else {
+        return None;
+    };
+    let list = Mentioned::EVERYONE.to_owned();
+    Some(Mentioned { list, edited })
 }
 
 impl Released {
@@ -83,13 +97,9 @@ impl Released {
         assert!(!is_shown("notes") && is_shown("line 0"));
     }
 
-    /// Every entry counts as a mention here, so the result is what the release has indexed.
     async fn read_reminders(&mut self) {
         for store in &self.stores {
-            store.find_mentions_with(|_| {
-                let list = Mentioned::EVERYONE.to_owned();
-                Some(Mentioned { list, edited: None })
-            });
+            store.find_mentions_with(mention_of_everyone);
         }
         let conversation = self.conversation(ROOM);
         let (database, epoch) = self.place(&conversation.0);

@@ -34,7 +34,9 @@ fn includes(current: &Value, released: &Value) -> bool {
 #[tim_macros::boxed]
 pub(super) async fn check_responses(it: &Administered, archive: &Path) {
     let responses = std::fs::read(archive.join("responses.json")).unwrap();
-    for (path, released) in serde_json::from_slice::<Map<String, Value>>(&responses).unwrap() {
+    for (path, mut released) in serde_json::from_slice::<Map<String, Value>>(&responses).unwrap() {
+        // The format of an export depends on the program, and not on the data.
+        released.as_object_mut().unwrap().remove("exportVersion");
         let (_, current) = it.api("GET", &path, Value::Null).await;
         assert!(
             includes(&current, &released),
