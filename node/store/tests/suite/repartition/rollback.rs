@@ -293,11 +293,11 @@ async fn replicated_and_owed_rows_move_and_return(engine: Engine) {
     let first = source.send(pair.message(b"before")).await.seq.0;
     split.copied(store).await;
 
-    // One row is cleared and the other widened after both were copied.
+    // One row is deleted and the other widened after both were copied.
     source.send(pair.message(b"copying")).await;
     source.settle(2, pair.id, first, first + 1).await;
     owed::purge(&source.database, DataCenterNumber(2)).await.unwrap();
-    assert_eq!(split.source.sql("SELECT COUNT(*) FROM tim_owed").await, "2");
+    assert_eq!(split.source.sql("SELECT COUNT(*) FROM tim_owed").await, "1");
     assert_eq!(
         target.owed_entries(3).await,
         [],
