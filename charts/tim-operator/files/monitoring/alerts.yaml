@@ -235,10 +235,8 @@ groups:
 
   - alert: TimDatabaseRewound
     expr: >-
-      (time() - max by (namespace, timcluster) (tim_rewind_epoch_seconds{job="tim-node"} != 0) < 86400
-      unless on (namespace, timcluster) tim_rewind_open{job="tim-node"})
-      or (time() - max by (namespace, timcluster) (tim_rewind_epoch_seconds{job="tim-node"})
-      and on (namespace, timcluster) tim_rewind_open{job="tim-node"} != 0)
+      time() - max by (namespace, timcluster) (tim_rewind_epoch_seconds{job="tim-node"})
+      and on (namespace, timcluster) tim_rewind_open{job="tim-node"} != 0
     labels: {severity: warning}
     annotations:
       summary: A database has gone back in time.

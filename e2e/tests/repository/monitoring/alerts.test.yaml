@@ -324,29 +324,6 @@ tests:
     exp_samples:
     - {labels: '{alertname="TimDatabaseRewound", namespace="n", timcluster="chat"}', value: 1}
 
-- name: a rewind on nodes of 0.4.0 is reported for a day
-  interval: 1m
-  input_series:
-  - series: 'tim_rewind_epoch_seconds{job="tim-node", namespace="n", timcluster="chat", pod="chat-0"}'
-    values: 0x1 120x1450
-  - series: 'tim_rewind_epoch_seconds{job="tim-node", namespace="n", timcluster="ok", pod="ok-0"}'
-    values: 0x1450
-  promql_expr_test:
-  - expr: *node
-    eval_time: 1m
-    exp_samples: []
-  - expr: *node
-    eval_time: 2m
-    exp_samples:
-    - {labels: '{alertname="TimDatabaseRewound", namespace="n", timcluster="chat"}', value: 1}
-  - expr: *node
-    eval_time: 24h1m
-    exp_samples:
-    - {labels: '{alertname="TimDatabaseRewound", namespace="n", timcluster="chat"}', value: 1}
-  - expr: *node
-    eval_time: 24h2m
-    exp_samples: []
-
 - name: a new server is accepted without a proof
   interval: 1m
   input_series:
