@@ -7,7 +7,6 @@ import { Code } from "@timcluster/client";
 
 /** One account in a hundred thousand has a shorter address, but many short names would pass for one. */
 const ADDRESS = /^[1-9A-HJ-NP-Za-km-z]{9,11}$/;
-const FEATURE_LEVEL_TOO_LOW = "TIM-P111";
 
 export class UnknownName extends Error {}
 
@@ -21,7 +20,7 @@ export async function accountOf(client, text) {
   if (mayBeAddress && (await client.profiles([text])).has(text)) return text;
   const account = await client.findAccount(text).catch((error) => {
     // This server does not look names up.
-    if (error.code === Code.Disabled || error.timCode === FEATURE_LEVEL_TOO_LOW) return text;
+    if (error.code === Code.Disabled) return text;
     throw error;
   });
   if (account === undefined && !mayBeAddress) throw new UnknownName(t`There is no account with this name or address.`);

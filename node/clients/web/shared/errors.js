@@ -31,7 +31,6 @@ const SENTENCES = new Map([
   ["link 4110", t`You are banned from this room.`],
   ["pin 4111", t`A chat can have 10 pinned messages. Unpin one first.`],
   ["TIM-P109 the account is not in the room", t`You are not a member of this room.`],
-  ["TIM-P111", t`This works once the server's upgrade is complete.`],
   ["TIM-P112", t`This server does not store files.`],
   ["TIM-P132", t`The invitation has expired or was withdrawn. Ask for a new one.`],
   ["TIM-P141", t`You have added too many private contacts today. Try again tomorrow.`],

@@ -774,5 +774,4 @@ export default {
   "This link leads to the room “{0}”.": "此链接指向群聊“{0}”。",
   "This link leads to a room.": "此链接指向一个群聊。",
   "You are not a member of this room.": "你不是此群聊的成员。",
-  "This works once the server's upgrade is complete.": "服务器升级完成后才能使用此功能。",
 };

@@ -103,16 +103,6 @@ causes! {
         severity: Stays,
     }
 
-    FEATURE_LEVEL_TOO_LOW = "TIM-P111" {
-        name: "feature_level_too_low",
-        reason: "FeatureNotActive",
-        what: "The cluster's feature level does not allow this operation.",
-        why: "The operation writes data that older nodes cannot read.",
-        meaning: "Nothing was stored; the connection stays open.",
-        remedy: "upgrade every node and raise the feature level; see docs/how-to/upgrade.md",
-        severity: Stays,
-    }
-
     ATTACHMENTS_DISABLED = "TIM-P112" {
         name: "attachments_disabled",
         reason: "AttachmentsDisabled",

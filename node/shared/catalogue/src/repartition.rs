@@ -143,16 +143,6 @@ causes! {
         severity: Retried,
     }
 
-    FEATURE_LEVEL_TOO_LOW = "TIM-R115" {
-        name: "repartition_feature_level_too_low",
-        reason: "FeatureLevelTooLow",
-        what: "The cluster's feature level does not allow this repartition.",
-        why: "Move, merge, divide, pause, throttling, manual cutover and rollback write data that older nodes cannot read.",
-        meaning: "Nothing was changed. A split without these options works at every level.",
-        remedy: "upgrade all nodes and remove any feature level hold",
-        severity: Retried,
-    }
-
     RANGE_NOT_FOUND = "TIM-R116" {
         name: "repartition_range_not_found",
         reason: "RangeNotFound",

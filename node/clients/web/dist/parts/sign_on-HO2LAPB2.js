@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-7PSPFL7L.js";import"./chunk-YAFYD3DF.js";import"./chunk-NKPBQLYW.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
