@@ -209,8 +209,8 @@ spec:
                 type: string
               loss:
                 description: |-
-                  Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs
-                  version 0.3.0.
+                  Data that the backup lacks. It is whole if all counts are 0. Set once complete, except for an old
+                  backup that did not record it.
                 properties:
                   damagedAttachments:
                     description: Number of files that do not decrypt.
@@ -429,7 +429,7 @@ spec:
                 description: |-
                   The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the
                   nodes delete the lost accounts for good, and the condition and the alert end. Any other value has no
-                  effect. Needs nodes of 0.5.0 or later.
+                  effect.
                 format: int64
                 minimum: 1
                 type: integer
@@ -1716,7 +1716,7 @@ spec:
                   concurrentMoves:
                     description: |-
                       How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database
-                      never do. Above 1, an open rollback window does not count. It takes effect at feature level 6.
+                      never do. Above 1, an open rollback window does not count.
                     maximum: 32
                     minimum: 1
                     type: integer
@@ -1782,8 +1782,7 @@ spec:
                     description: |-
                       With Manual (the default), `layout` applies only at cluster creation, and later edits only set the
                       LayoutDiffers condition. With Declarative, the operator moves data until the partition map matches
-                      `layout`. With Balanced, it derives the layout from the databases' weights and measured data; that
-                      needs nodes of 0.6.0 or later.
+                      `layout`. With Balanced, it derives the layout from the databases' weights and measured data.
                     enum:
                     - Manual
                     - Declarative
@@ -1926,9 +1925,8 @@ spec:
                     type: object
                 type: object
               rebalance:
-                description: |-
-                  Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by
-                  default.
+                description: Spreads sessions over the nodes after scaling or a restart.
+                  Off by default.
                 properties:
                   enabled:
                     default: false
@@ -2487,7 +2485,7 @@ spec:
                         type: integer
                       sampledAt:
                         description: Time of the sample from which the sizes were
-                          estimated. Nodes of 0.6.0 do not report it.
+                          estimated.
                         format: date-time
                         type: string
                       seconds:
@@ -3234,7 +3232,7 @@ spec:
                   divide:
                     description: |-
                       Divides a range into two on the same database, so that the lower one can move alone. It copies
-                      nothing, and needs feature level 6.
+                      nothing.
                     properties:
                       at:
                         description: First slot of the new upper range.
@@ -3799,7 +3797,6 @@ rules:
   - configmaps
   verbs:
   - get
-  - delete
 - apiGroups:
   - ""
   resources:

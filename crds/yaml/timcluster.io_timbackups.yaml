@@ -61,7 +61,7 @@ spec:
                 x-kubernetes-list-type: map
               location: {description: "`s3://BUCKET/PREFIX/NAME`. Set once complete.", maxLength: 1100, type: string}
               loss:
-                description: "Data that the backup lacks. It is whole if all counts are 0. Set once complete, unless the node runs\nversion 0.3.0."
+                description: "Data that the backup lacks. It is whole if all counts are 0. Set once complete, except for an old\nbackup that did not record it."
                 properties:
                   damagedAttachments: {description: "Number of files that do not decrypt.", format: int64, type: integer}
                   damagedRows: {description: "Number of database rows that do not decrypt, and of conversations that disagree with their messages.", format: int64, type: integer}

@@ -84,8 +84,8 @@ async fn until_checked(node: &Layers) {
     }
 }
 
-/// Waits while old data is raised to the floor. A node that joined meanwhile would get requests that it cannot
-/// serve.
+/// Waits while old data is raised to the floor. A node that joined meanwhile would get requests that it
+/// cannot serve.
 async fn until_raised(node: &Layers) {
     say(node, "raising the feature level of old data");
     let mut opened = node.databases.opened();

@@ -25,7 +25,7 @@ spec:
           spec:
             description: "A cluster of chat nodes, defined by its replica count, image and databases."
             properties:
-              acknowledgedRewind: {description: "The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the\nnodes delete the lost accounts for good, and the condition and the alert end. Any other value has no\neffect. Needs nodes of 0.5.0 or later.", format: int64, minimum: 1.0, type: integer}
+              acknowledgedRewind: {description: "The epoch of the latest rewind, from the condition `DataIntact`. Setting it accepts the loss: the\nnodes delete the lost accounts for good, and the condition and the alert end. Any other value has no\neffect.", format: int64, minimum: 1.0, type: integer}
               attachments:
                 description: "The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads\nare disabled. A change triggers a rolling restart and does not move existing files."
                 properties:
@@ -555,7 +555,7 @@ spec:
                     type: object
                     x-kubernetes-validations:
                     - {message: "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows", rule: "!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows || has(self.maintenanceWindows) && size(self.maintenanceWindows) > 0"}
-                  concurrentMoves: {description: "How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database\nnever do. Above 1, an open rollback window does not count. It takes effect at feature level 6.", maximum: 32.0, minimum: 1.0, type: integer}
+                  concurrentMoves: {description: "How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database\nnever do. Above 1, an open rollback window does not count.", maximum: 32.0, minimum: 1.0, type: integer}
                   defaults:
                     description: "Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode."
                     properties:
@@ -578,7 +578,7 @@ spec:
                     x-kubernetes-list-type: map
                     x-kubernetes-validations:
                     - {message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database", rule: "size(self) == 0 || self.exists_one(r, r.from == 0)"}
-                  mode: {description: "With Manual (the default), `layout` applies only at cluster creation, and later edits only set the\nLayoutDiffers condition. With Declarative, the operator moves data until the partition map matches\n`layout`. With Balanced, it derives the layout from the databases' weights and measured data; that\nneeds nodes of 0.6.0 or later.", enum: [Manual, Declarative, Balanced], type: string}
+                  mode: {description: "With Manual (the default), `layout` applies only at cluster creation, and later edits only set the\nLayoutDiffers condition. With Declarative, the operator moves data until the partition map matches\n`layout`. With Balanced, it derives the layout from the databases' weights and measured data.", enum: [Manual, Declarative, Balanced], type: string}
                 type: object
                 x-kubernetes-validations:
                 - {message: "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map", rule: "!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0"}
@@ -637,7 +637,7 @@ spec:
                     type: object
                 type: object
               rebalance:
-                description: "Spreads sessions over the nodes after scaling or a restart. Needs nodes of 0.5.0 or later. Off by\ndefault."
+                description: "Spreads sessions over the nodes after scaling or a restart. Off by default."
                 properties:
                   enabled: {default: false, description: "Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the\nmean.", type: boolean}
                   percentPerMinute: {description: "Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults\nto 30.", format: int64, maximum: 100.0, minimum: 5.0, type: integer}
@@ -823,7 +823,7 @@ spec:
                           type: object
                         type: array
                       percent: {description: "Progress over all moves, weighted by their size. Unset until the plan has begun.", minimum: 0.0, type: integer}
-                      sampledAt: {description: "Time of the sample from which the sizes were estimated. Nodes of 0.6.0 do not report it.", format: date-time, type: string}
+                      sampledAt: {description: "Time of the sample from which the sizes were estimated.", format: date-time, type: string}
                       seconds: {description: "Estimated duration of all moves, without waits for windows, approvals and standbys.", minimum: 0.0, type: integer}
                       started: {description: "Whether the plan has begun. Measurements then no longer change it.", type: boolean}
                       warnings:

@@ -42,7 +42,7 @@ spec:
                 description: "Operation to perform. Set exactly one."
                 properties:
                   divide:
-                    description: "Divides a range into two on the same database, so that the lower one can move alone. It copies\nnothing, and needs feature level 6."
+                    description: "Divides a range into two on the same database, so that the lower one can move alone. It copies\nnothing."
                     properties:
                       at: {description: "First slot of the new upper range.", maximum: 1048575.0, minimum: 1.0, type: integer}
                       from: {description: "First slot of the range, as listed in the TimCluster's `status.partitions`. If earlier repartitions\nchange that range, the one that then has `at` is divided.", maximum: 1048575.0, minimum: 0.0, type: integer}

@@ -51,8 +51,8 @@ pub(super) fn select(request: &HeaderMap, etag: &str, size: u64) -> Selection {
 
 /// Returns `None` for a malformed range or several ranges, which a server may ignore.
 ///
-/// `headers::Range` drops a suffix that is longer than the file, which RFC 9110 defines as the whole file, and
-/// neither limits a range to the size nor reports an unsatisfiable one.
+/// `headers::Range` drops a suffix that is longer than the file, which RFC 9110 defines as the whole file,
+/// and neither limits a range to the size nor reports an unsatisfiable one.
 fn byte_range(text: &str, size: u64) -> Option<Range<u64>> {
     let number = |digits: &str| {
         let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());

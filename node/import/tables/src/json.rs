@@ -22,8 +22,8 @@ pub(crate) const RECORD_TYPES: [&str; 7] = [
 const START_BYTES: usize = 4 << 10;
 const KEY_BYTES_MAX: usize = 1 << 10;
 
-/// Returns whether the first 4 KiB of a file's text are in the bulk format: JSON Lines whose objects have a record's
-/// `type`. Any other file, including an empty one and JSON Lines without `type`, is for
+/// Returns whether the first 4 KiB of a file's text are in the bulk format: JSON Lines whose objects have a
+/// record's `type`. Any other file, including an empty one and JSON Lines without `type`, is for
 /// [`open`](crate::open).
 #[must_use]
 pub fn is_json_lines(first_bytes: &[u8]) -> bool {

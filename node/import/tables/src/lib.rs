@@ -38,8 +38,8 @@ pub struct Table {
 /// Opens a CSV or JSON file. This blocks while it reads the whole file.
 ///
 /// # Errors
-/// The file is unreadable, empty, malformed or in another encoding, or its columns are ambiguous. An error in a single
-/// row is returned as that row's [`Item`] instead.
+/// The file is unreadable, empty, malformed or in another encoding, or its columns are ambiguous. An error in
+/// a single row is returned as that row's [`Item`] instead.
 pub fn open(path: &Path, options: &Options) -> Result<Table, Error> {
     if !std::fs::metadata(path)?.is_file() {
         return Err(Error::NotAFile);

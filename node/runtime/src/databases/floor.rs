@@ -99,7 +99,8 @@ impl Databases {
         let support = Some(Support::reported(FeatureLevel::FLOOR, 0));
         let mut upgrade = Upgrade::default();
         loop {
-            // The peers are asked before the level is read: one that has just raised the database uses it too.
+            // The peers are asked before the level is read: one that has just raised the database uses it
+            // too.
             let user = self.other_user(database.name()).await;
             level::refresh(database).await?;
             let Some(stored) = below_floor(database) else {

@@ -27,7 +27,8 @@ pub(crate) fn signature(secret: &[u8], unix_seconds: i64, body: &[u8]) -> Vec<(&
 /// A shared secret that follows its file.
 pub(crate) type Secret = Arc<Reloaded<Vec<u8>>>;
 
-/// Reads the secret of a setting, and has its problems reported. It is a key for HMAC, so it may be any bytes.
+/// Reads the secret of a setting, and has its problems reported. It is a key for HMAC, so it may be any
+/// bytes.
 pub(crate) fn watch(health: &HealthRegistry, setting: &str, file: &Outbound) -> Secret {
     watch_with(health, setting, file, read)
 }

@@ -2810,6 +2810,7 @@ pub struct SendAsReply {
     #[prost(bool, tag = "1")]
     pub found: bool,
 }
+/// Committed entries for sessions.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeliverRequest {
     /// Each entry once, for any number of sessions of the node.
@@ -2879,6 +2880,7 @@ pub struct FanOut {
     #[prost(uint64, optional, tag = "3")]
     pub except_session: ::core::option::Option<u64>,
 }
+/// Transient frames: messages of odType 5, presence, big data and events.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayRequest {
     #[prost(message, repeated, tag = "1")]
@@ -2900,8 +2902,7 @@ pub struct RelayEntry {
     /// Big data instead of either.
     #[prost(message, optional, tag = "6")]
     pub big_data: ::core::option::Option<BigData>,
-    /// Further recipients. A node that does not know the field delivers only to `session`, which best-effort delivery
-    /// allows.
+    /// Further recipients.
     #[prost(uint64, repeated, tag = "7")]
     pub more_sessions: ::prost::alloc::vec::Vec<u64>,
     /// An event of command 98 instead of a message: a TimEvent in its thrift form.
@@ -2935,6 +2936,7 @@ pub struct BigData {
     #[prost(bytes = "bytes", tag = "3")]
     pub data: ::prost::bytes::Bytes,
 }
+/// Ends sessions that newer logins have replaced, and instructs their clients not to reconnect.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EndSessionsRequest {
     #[prost(uint64, repeated, tag = "1")]
