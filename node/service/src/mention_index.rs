@@ -9,6 +9,7 @@ use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 use tim_store::job::KeyCursor;
+use tim_store::mention::backfill;
 
 /// The pause before the first pass, which lets a rolling update end, and between two passes.
 const FIRST: Duration = Duration::from_mins(10);
@@ -78,7 +79,11 @@ impl Indexing {
     ) -> Result<(), Stopped> {
         let slot = conversation.slot();
         loop {
-            let result = self.0.databases.index_mentions(conversation, behind).await;
+            // On the store's own handle, one failing conversation does not mark its database as failed.
+            let (name, epoch) = self.0.databases.place_slot(slot);
+            let database = self.0.databases.store().database(&name)?;
+            let result = backfill::index(&database, epoch, conversation, behind).await;
+            let result = result.map_err(|error| error.report());
             let next = run.item("a conversation", slot, result)?.flatten();
             behind = next.unwrap_or(behind);
             run.advance(&(conversation.encode(), behind.0));

@@ -134,8 +134,6 @@ forward! {
     pub fn record_all_mentions() -> () => mention::backfill::complete, write_slot(Slot(0));
     pub fn conversations_in_range(from: Slot, after: Option<KeyCursor>) -> (Vec<KeyCursor>, Slot)
         => mention::backfill::conversations, read_slot(from);
-    pub fn index_mentions(conversation: KeyCursor, behind: Seq) -> Option<Seq>
-        => mention::backfill::index, read_slot(conversation.slot());
 }
 
 impl Databases {
