@@ -317,9 +317,10 @@ mod tests {
         assert_eq!(ledger.entries[0].repeats, [read(3), read(2)]);
         let stored = concat!(
             r#"{"entries":[{"changedMs":9,"epoch":7,"events":[{"data":"AQEBAQ==","mid":101,"position":1},"#,
-            r#"{"data":"AQEBAQ==","mid":102,"position":2}],"peer":"bob","repeats":[{"mid":3,"op":"read","#,
-            r#""peer":"bob"},{"mid":2,"op":"read","peer":"bob"}],"room":null,"url":""},{"changedMs":9,"#,
-            r#""epoch":7,"events":[],"peer":null,"repeats":[{"ntype":0}],"room":null,"url":""}]}"#,
+            r#"{"data":"AQEBAQ==","mid":102,"position":2}],"peer":"bob","repeats":["#,
+            r#"{"id":0,"mid":3,"op":"read","peer":"bob"},{"id":0,"mid":2,"op":"read","peer":"bob"}],"#,
+            r#""room":null,"url":""},{"changedMs":9,"epoch":7,"events":[],"peer":null,"#,
+            r#""repeats":[{"ntype":0}],"room":null,"url":""}]}"#,
         );
         assert_eq!(String::from_utf8(ledger.to_bytes()).unwrap(), stored);
         assert_eq!(Ledger::parse(&ledger.to_bytes()), Some(ledger));

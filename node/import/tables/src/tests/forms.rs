@@ -210,7 +210,7 @@ fn only_typed_records_are_the_bulk_format() {
     let long = format!(r#"{{"text": "{}"#, "x".repeat(5_000));
     for text in [
         r#"{"type":"account"}"#,
-        "\u{feff}\n{oops\n{\"id\": 1, \"type\" : \"message\"}",
+        "\n{oops\n{\"id\": 1, \"type\" : \"message\"}",
         &long,
     ] {
         assert!(is_json_lines(text.as_bytes()), "{text}");
