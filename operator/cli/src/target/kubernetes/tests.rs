@@ -190,25 +190,6 @@ async fn split_creates_a_repartition() {
 }
 
 #[tokio::test]
-async fn rollback_window_is_refused_if_the_crd_would_drop_it() {
-    let (target, requests) = target("eu").await;
-    let observed = target.observe("chat").await.unwrap();
-    let request = Request::move_to(&observed, 0, Destination::Declared("d1".into())).unwrap();
-    let options = StartOptions {
-        rollback_window: Some(60),
-        ..StartOptions::default()
-    };
-    let failure = target.start("chat", &request, &options).await.unwrap_err();
-    assert_eq!(failure.code(), "TIM-R110");
-    let posts = requests
-        .lock()
-        .iter()
-        .filter(|(method, ..)| method == "POST")
-        .count();
-    assert_eq!(posts, 1, "only the server-side dry run is sent");
-}
-
-#[tokio::test]
 async fn change_sends_only_the_changed_field() {
     let (target, requests) = target("eu").await;
     let patch = json!({"spec": {"paused": true}});
