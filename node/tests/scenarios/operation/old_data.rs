@@ -141,7 +141,7 @@ impl<'a> OldCluster<'a> {
         };
         let mut alice = self.cluster.try_login(0, &login).await.unwrap();
         let bob = &self.facts["bob"];
-        alice.says(bob, "after the upgrade").await;
+        alice.send_text(bob, "after the upgrade").await;
         let history = texts(alice.newest(DIRECT_HISTORY, bob, 50).await);
         for text in ["hello bob", "hello alice", "undelivered", "after the upgrade"] {
             assert!(history.iter().any(|found| found == text), "{text}: {history:?}");
