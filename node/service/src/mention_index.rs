@@ -48,10 +48,13 @@ impl Indexing {
         }
         let mut from = Slot(0);
         let mut after = None;
-        if let Some((cursor, behind)) = run.resume::<(Vec<u8>, u64)>().await?
+        // The position has the last conversation and, unless that is finished, its last indexed entry.
+        if let Some((cursor, behind)) = run.resume::<(Vec<u8>, Option<u64>)>().await?
             && let Some(conversation) = KeyCursor::decode(&cursor)
         {
-            self.index(run, conversation, Seq(behind)).await?;
+            if let Some(behind) = behind {
+                self.index(run, conversation, Seq(behind)).await?;
+            }
             from = conversation.slot();
             after = Some(conversation);
         }
@@ -85,13 +88,11 @@ impl Indexing {
             let result = backfill::index(&database, epoch, conversation, behind).await;
             let result = result.map_err(|error| error.report());
             let next = run.item("a conversation", slot, result)?.flatten();
-            behind = next.unwrap_or(behind);
-            run.advance(&(conversation.encode(), behind.0));
+            run.advance(&(conversation.encode(), next.map(|next| next.0)));
             // `reached` takes the slot after the batch.
             run.reached(Slot(slot.0 + 1), BATCH_PAUSE).await?;
-            if next.is_none() {
-                return Ok(());
-            }
+            let Some(next) = next else { return Ok(()) };
+            behind = next;
         }
     }
 }
