@@ -325,7 +325,7 @@ fn one(
 fn formats(node: &Arc<Layers>) {
     observe_u64(
         &names::FEATURE_LEVEL,
-        one(node, |node| node.databases.store().features().level().0.into()),
+        one(node, |node| node.databases.reported_level().0.into()),
     );
     observe_u64(&names::FEATURE_LEVEL_SUPPORTED, || {
         plain(FeatureLevel::SUPPORTED.0.into())

@@ -147,7 +147,7 @@ pub(crate) fn state(node: &Layers) -> &'static str {
 fn feature_levels(node: &Layers) -> FeatureLevels {
     let support = crate::feature_level::support(&node.config);
     FeatureLevels {
-        active: node.databases.store().features().level().into(),
+        active: node.databases.reported_level().into(),
         supported: support.supported.into(),
         hold: support.hold.map(u32::from),
     }

@@ -7,9 +7,11 @@
 use super::Databases;
 use crate::clock;
 use parking_lot::Mutex;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::storage::OLDER_NODE_RUNS;
 use tim_cluster::membership::OlderNodes;
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::{StoredLevel, Support, Upgrade};
@@ -25,8 +27,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct Floor {
     /// What gossip reports, and since when.
     gossip: OnceLock<(OlderNodes, Instant)>,
-    /// The databases that are being raised, or whose raise another node prevents.
-    pending: Mutex<BTreeSet<DatabaseName>>,
+    /// The databases that were found below the floor, with their level then.
+    old: Mutex<BTreeMap<DatabaseName, FeatureLevel>>,
 }
 
 /// Returns the database's levels as last read, if they are below the floor.
@@ -40,11 +42,30 @@ impl Databases {
         let _ = self.floor.gossip.set((older_nodes, Instant::now()));
     }
 
-    /// Returns whether a database is below the floor and has not been raised yet.
+    /// Returns the lowest level among the databases that were found below the floor and are not open yet.
+    fn level_of_old_data(&self) -> Option<FeatureLevel> {
+        let mut waiting = self.declared();
+        waiting.retain(|name| !self.is_open(name));
+        let old = self.floor.old.lock();
+        waiting.iter().filter_map(|name| old.get(name).copied()).min()
+    }
+
+    /// Returns whether old data is being raised and migrated, or another node prevents that.
     pub fn is_raising_level(&self) -> bool {
-        let declared = self.declared();
-        let pending = self.floor.pending.lock();
-        declared.iter().any(|name| pending.contains(name))
+        self.level_of_old_data().is_some()
+    }
+
+    /// Returns the level to show to administrators, which is below the floor until old data is open.
+    pub fn reported_level(&self) -> FeatureLevel {
+        let active = self.store.features().level();
+        self.level_of_old_data().unwrap_or(active)
+    }
+
+    /// Lets the node start without a database of old data that has failed for another reason than its level.
+    pub(super) fn end_raise_after(&self, name: &DatabaseName, failure: &Report) {
+        if *failure.cause() != OLDER_NODE_RUNS {
+            self.floor.old.lock().remove(name);
+        }
     }
 
     /// Every open database has reached the floor, so older nodes are locked out of the cluster already.
@@ -78,21 +99,17 @@ impl Databases {
             }
             return self.check_no_older_node(database);
         }
-        if below_floor(database).is_some() && !self.is_open(name) {
-            self.floor.pending.lock().insert(name.clone());
+        let Some(stored) = below_floor(database) else {
+            return Ok(());
+        };
+        if !self.is_open(name) {
+            self.floor.old.lock().insert(name.clone(), stored.active);
             self.store.remove(name);
         }
-        let raised = self.raise_to_floor(database).await;
-        if !matches!(raised, Err(StoreError::OlderNodeRuns { .. })) {
-            self.floor.pending.lock().remove(name);
-        }
-        raised
+        self.raise_to_floor(database).await
     }
 
     async fn raise_to_floor(&self, database: &Database) -> Result<(), StoreError> {
-        if below_floor(database).is_none() {
-            return Ok(());
-        }
         if let Some((_, since)) = self.floor.gossip.get() {
             tokio::time::sleep_until(*since + LISTEN_TIME).await;
         }

@@ -330,6 +330,7 @@ impl Manager {
                     tokio::time::sleep(UNDECIDED_INTERVAL).await;
                 }
                 Err((report, evidence)) => {
+                    self.databases.end_raise_after(&self.name, &report);
                     self.databases.record_failure(&self.name, report, evidence);
                     self.databases.request_connections(&self.name).await;
                     tokio::time::sleep(self.retry_interval).await;

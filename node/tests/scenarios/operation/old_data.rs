@@ -135,6 +135,7 @@ impl<'a> OldCluster<'a> {
 
     async fn check_served(&self) {
         assert_eq!(self.levels(), [(FLOOR, FLOOR); 2]);
+        assert_eq!(self.cluster.status(0).await["featureLevel"]["active"], FLOOR);
         let login = TimAuth {
             domain: Some("example.org".to_owned()),
             ..auth("alice", "fixture-password")
@@ -201,6 +202,7 @@ async fn node_changes_nothing_until_the_older_node_has_stopped() {
     old.cluster.advance(Duration::from_mins(1)).await;
     old.until_refused().await;
     assert!(contents() == before, "a database has changed");
+    assert_eq!(old.cluster.status(0).await["featureLevel"]["active"], 1);
     let clients = tokio::time::timeout(Duration::from_secs(5), http::get(old.cluster.port(0), "/chat"));
     assert!(!matches!(clients.await, Ok(Ok(_))), "the node serves clients");
 
