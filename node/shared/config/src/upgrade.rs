@@ -22,10 +22,15 @@ impl Upgrade {
         if hold == 0 || (Self::HOLD_MIN..=255).contains(&hold) {
             return Ok(());
         }
-        let valid = format!("0, or {} to 255", Self::HOLD_MIN);
-        let error = LoadError::invalid("upgrade.hold_feature_level", &hold.to_string(), &valid);
-        Err(error.with_remedy(
-            "remove the key; in a running cluster, do so under version 0.8.0 and wait for level 7 before you upgrade",
+        // The operator shows its own remedy, so the step belongs to the description.
+        let valid = format!(
+            "0, or {} to 255; remove the key, in a running cluster first under version 0.8.0",
+            Self::HOLD_MIN
+        );
+        Err(LoadError::invalid(
+            "upgrade.hold_feature_level",
+            &hold.to_string(),
+            &valid,
         ))
     }
 }
