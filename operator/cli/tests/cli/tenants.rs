@@ -52,7 +52,8 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
     );
 
     let out = old.folder.path().join("out");
-    let records = json!({"account": 3, "block": 1, "friendship": 1, "member": 1, "message": 3, "room": 1});
+    let records =
+        json!({"account": 3, "block": 1, "friendship": 1, "member": 1, "message": 3, "read": 1, "room": 1});
     let counted = document(
         &old,
         "tenant-export",
