@@ -645,10 +645,12 @@ async fn indexes_that_a_killed_restore_into_postgres_has_dropped_are_built() {
     let restore = databases.restore("place");
     let map = databases.even();
     let killed = claim(&restore, &map, &backup.1).await;
-    let before = schema().await;
+    let uninterrupted = Databases::new(Engine::Postgres, 1).await;
+    uninterrupted.restore_all(&map, &backup).await;
+    let complete = uninterrupted.0[0].sum("hashtext(indexdef)", definitions).await;
     let sizes = (0..200).map(|table| (table, u64::MAX)).collect();
     let mut streams = killed.begin("3", &sizes).await.unwrap();
-    assert_ne!(schema().await, before);
+    assert_ne!(schema().await, complete);
     let successor = claim(&restore, &map, &backup.1).await;
     let written = write(&successor, &backup.0).await;
     killed
@@ -656,5 +658,5 @@ async fn indexes_that_a_killed_restore_into_postgres_has_dropped_are_built() {
         .await
         .unwrap_err();
     finish(&successor, written).await.unwrap();
-    assert_eq!(schema().await, before);
+    assert_eq!(schema().await, complete);
 }
