@@ -7,7 +7,6 @@ import { act, checkAppearance, go, openConsole } from "./steps.ts";
 const config = "[accounts.deletion]\nsettle_seconds = 1\n[sessions]\nper_account_max = 10";
 test.use({ clusterOptions: { admin: true, attachments: true, config } });
 
-
 test("a moderator sees what was reported, whatever its author does next", async ({ open, cluster, logIn, request }) => {
   const [alice, carol] = [await logIn("alice"), await logIn("carol")];
   const bob = await logIn("bob", undefined, { extensions: true });

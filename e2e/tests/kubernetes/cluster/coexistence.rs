@@ -5,7 +5,6 @@ use k8s_openapi::api::core::v1::{Node, PersistentVolumeClaim, Secret};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
-use tim_e2e::kubernetes::wait::until;
 use tim_e2e::kubernetes::{Sandbox, command};
 
 use super::life::uids;
