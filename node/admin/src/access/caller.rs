@@ -56,6 +56,9 @@ pub(crate) struct Caller<N> {
     role: Role,
     /// Set for the token of a tenant, and with tenants for a bot.
     tenant: Option<Tenant>,
+    /// Only an administrator of the REST API has them. Users, and so bots, do not learn each other's login
+    /// names.
+    pub(super) names: Option<Names>,
     pub(crate) service: Arc<Service>,
     interface: Interface,
     needs: PhantomData<fn() -> N>,
@@ -88,7 +91,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
         if names.resolve_params(&mut path).await? {
             parts.extensions.insert(ResolvedPath(path.clone()));
         }
-        parts.extensions.insert(names);
+        parts.extensions.insert(names.clone());
         if let Some(tenant) = &tenant {
             let confinement = Confinement::new(&service, tenant);
             confinement.check_all(&path).await?;
@@ -98,6 +101,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
             name,
             role,
             tenant,
+            names: Some(names),
             service,
             interface: Interface::Api,
             needs: PhantomData,
@@ -176,6 +180,7 @@ impl Caller<Admin> {
             name: name.to_owned(),
             role: Role::Admin,
             tenant: None,
+            names: None,
             service,
             interface,
             needs: PhantomData,
@@ -190,6 +195,7 @@ impl<N> Caller<N> {
             name: "(bot)".to_owned(),
             role: Role::Read,
             tenant,
+            names: None,
             service,
             interface: Interface::Api,
             needs: PhantomData,

@@ -19,7 +19,7 @@ use tim_store::AccountRow;
 /// The query parameter that requests names in the response to a request that has none.
 pub(crate) const WANTS_NAMES: &str = "names";
 /// The fields of a body that hold accounts, beside [`ACCOUNTS`].
-const ACCOUNT_LISTS: &[&str] = &["accounts", "members", "mentions"];
+const ACCOUNT_LISTS: &[&str] = &["accounts", "mentions"];
 
 /// Set once a request has asked for names in its response. The route puts it into the extensions.
 #[derive(Debug, Clone, Default)]
@@ -38,11 +38,7 @@ pub(crate) struct Names {
     /// The query parameter `domain`.
     domain: Option<String>,
     wanted: NamesWanted,
-    in_body: Arc<OnceLock<AccountNames>>,
 }
-
-/// The names that a request has used for accounts.
-pub(crate) type AccountNames = BTreeMap<AccountId, String>;
 
 /// A text that begins with the prefix, and the field that holds it.
 struct Place<'a> {
@@ -84,7 +80,6 @@ impl Names {
             tenant: tenant.cloned(),
             domain: param(DOMAIN).cloned(),
             wanted: parts.extensions.get().cloned().unwrap_or_default(),
-            in_body: Arc::default(),
         };
         match param(WANTS_NAMES).map(String::as_str) {
             Some("true") => names.add_to_response(),
@@ -117,7 +112,7 @@ impl Names {
             }
         }
         let has_names = !places.is_empty();
-        self.resolve(places, self.domain.as_deref()).await?;
+        self.resolve(places).await?;
         Ok(has_names)
     }
 
@@ -146,91 +141,109 @@ impl Names {
                 }
             }
         }
-        let domain = domain.as_deref().or(self.domain.as_deref());
-        let accounts = self.resolve(places, domain).await?;
-        self.in_body.get_or_init(|| accounts);
+        let mut names = self.clone();
+        names.domain = domain.or(names.domain);
+        names.resolve(places).await
+    }
+
+    async fn resolve(&self, places: Vec<Place<'_>>) -> Result<(), Problem> {
+        let mut texts = Vec::new();
+        for place in &places {
+            if !ROOMS.contains(&place.field) {
+                texts.push((place.field, place.text.as_str()));
+            }
+        }
+        let accounts = self.accounts(&texts).await?;
+        for place in places {
+            if ROOMS.contains(&place.field) {
+                if let Some(room) = self.room(place.field, place.text).await? {
+                    *place.text = room.to_string();
+                }
+            } else if let Some(account) = accounts.get(place.text.as_str()) {
+                *place.text = account.to_string();
+            }
+        }
         Ok(())
     }
 
-    /// Returns the names that [`Self::resolve_body`] has replaced.
-    pub(crate) fn of_body(&self) -> AccountNames {
-        self.in_body.get().cloned().unwrap_or_default()
-    }
-
-    async fn resolve(&self, places: Vec<Place<'_>>, domain: Option<&str>) -> Result<AccountNames, Problem> {
-        if places.is_empty() {
-            return Ok(AccountNames::new());
+    /// Returns the ID of a room's name, or `None` if the text is no name.
+    #[crate::boxed]
+    pub(super) async fn room(&self, field: &str, text: &str) -> Result<Option<RoomId>, Problem> {
+        if !text.starts_with(PREFIX) {
+            return Ok(None);
         }
         self.add_to_response();
-        let domain = match (&self.tenant, domain) {
-            (Some(tenant), Some(domain)) if domain != tenant.as_str() => {
-                return Err(super::tenant::outside(tenant));
-            }
-            (Some(tenant), _) => tenant.as_str(),
-            (None, domain) => domain.unwrap_or_default(),
-        };
-        let (rooms, accounts): (Vec<_>, Vec<_>) =
-            places.into_iter().partition(|one| ROOMS.contains(&one.field));
-        for room in rooms {
-            self.resolve_room(room, domain).await?;
-        }
-        self.resolve_accounts(accounts, domain).await
-    }
-
-    async fn resolve_room(&self, place: Place<'_>, domain: &str) -> Result<(), Problem> {
+        let domain = self.namespace()?;
         let runtime = &self.service.runtime;
         // An external user database or an import may have given a room an ID that begins with the prefix.
-        if runtime.ids.is_valid(place.text)
-            && let Ok(literal) = RoomId::new(&*place.text)
+        if runtime.ids.is_valid(text)
+            && let Ok(literal) = RoomId::new(text)
             && self.service.access.room(&literal).await?.is_some()
         {
-            return Ok(());
+            return Ok(None);
         }
-        *place.text = names::room_id(runtime, parse(place.field, place.text)?, domain)?.to_string();
-        Ok(())
+        Ok(Some(names::room_id(runtime, parse(field, text)?, domain)?))
     }
 
-    /// A name without an account gets its ID too, so that the handler treats it like an unknown ID.
-    async fn resolve_accounts(&self, places: Vec<Place<'_>>, domain: &str) -> Result<AccountNames, Problem> {
+    /// Takes each text with its field, and returns the IDs of those that are names. A name without an account
+    /// gets its ID too, so that it is treated like an unknown ID.
+    #[crate::boxed]
+    pub(super) async fn accounts(
+        &self,
+        texts: &[(&str, &str)],
+    ) -> Result<BTreeMap<String, AccountId>, Problem> {
+        let mut texts = texts.to_vec();
+        texts.retain(|(_, text)| text.starts_with(PREFIX));
+        let mut resolved = BTreeMap::new();
+        if texts.is_empty() {
+            return Ok(resolved);
+        }
+        self.add_to_response();
+        let domain = self.namespace()?;
         let service = &self.service;
-        let mut names = Vec::with_capacity(places.len());
-        for place in &places {
-            names.push(service.accounts.named(parse(place.field, place.text)?, domain)?);
+        let mut names = Vec::with_capacity(texts.len());
+        for (field, text) in &texts {
+            names.push(service.accounts.named(parse(field, text)?, domain)?);
         }
         let ids: Vec<AccountId> = names.iter().map(|name| name.id.clone()).collect();
         let rows = service.runtime.databases.find_accounts(&ids).await;
         let rows = rows.map_err(Problem::database)?;
-        let literals = self.existing_literals(&places).await?;
-        let mut replaced = AccountNames::new();
-        for ((place, name), row) in places.into_iter().zip(names).zip(rows) {
-            let is_literal = literals
-                .iter()
-                .any(|literal| literal.as_str() == place.text.as_str());
+        let literals = self.existing_literals(&texts).await?;
+        for (((field, text), name), row) in texts.into_iter().zip(names).zip(rows) {
+            let is_literal = literals.iter().any(|literal| literal.as_str() == text);
             match row.account() {
                 None if is_literal => {}
                 // Neither may win: whoever registered the second one would receive the other's messages.
                 Some(_) if is_literal => {
                     let observed = "one account has this text as its ID, and another as its name; write the \
                                     former as name:name:NAME, and the latter by its ID";
-                    return Err(Problem::field(place.field, observed));
+                    return Err(Problem::field(field, observed));
                 }
                 Some(account) if !name.matches(account) => return Err(Problem::no_such_account()),
                 _ => {
-                    let given = std::mem::replace(place.text, name.id.to_string());
-                    replaced.insert(name.id, given);
+                    resolved.insert(text.to_owned(), name.id);
                 }
             }
         }
-        Ok(replaced)
+        Ok(resolved)
+    }
+
+    /// Returns the domain that the request's names belong to.
+    fn namespace(&self) -> Result<&str, Problem> {
+        match (&self.tenant, self.domain.as_deref()) {
+            (Some(tenant), Some(domain)) if domain != tenant.as_str() => Err(super::tenant::outside(tenant)),
+            (Some(tenant), _) => Ok(tenant.as_str()),
+            (None, domain) => Ok(domain.unwrap_or_default()),
+        }
     }
 
     /// With `accounts.ids = "names"`, an ID can begin with the prefix. Returns those that have an account.
-    async fn existing_literals(&self, places: &[Place<'_>]) -> Result<Vec<AccountId>, Problem> {
+    async fn existing_literals(&self, texts: &[(&str, &str)]) -> Result<Vec<AccountId>, Problem> {
         let runtime = &self.service.runtime;
         let mut ids = Vec::new();
-        for place in places {
-            if runtime.ids.is_valid(place.text) {
-                ids.extend(AccountId::new(&*place.text).ok());
+        for (_, text) in texts {
+            if runtime.ids.is_valid(text) {
+                ids.extend(AccountId::new(text).ok());
             }
         }
         let rows = runtime.databases.find_accounts(&ids).await;

@@ -3,11 +3,10 @@
 use super::OrProblem;
 use super::accounts::Profile;
 use super::body::{self, Body, Params, Path};
-use crate::access::{Admin, Caller, Concerned, names};
-use crate::operations;
+use crate::access::{AccountRef, Admin, Caller, Concerned, names};
 use crate::problem::Problem;
+use axum::Json;
 use axum::http::StatusCode;
-use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -86,7 +85,7 @@ pub(super) struct RefusedName {
 #[schema(examples(json!({"topic": "Order 1001", "members": ["name:alice", "name:bob"]})))]
 pub(super) struct RoomDeclaration {
     /// All members, each as `name:NAME` or as an account ID. Other members are removed.
-    members: Option<Vec<String>>,
+    members: Option<Vec<AccountRef>>,
     /// Room topic.
     topic: Option<String>,
     /// Cover image.
@@ -222,7 +221,6 @@ pub(super) async fn room(
     caller: Caller<Admin>,
     Path(room): Path<String>,
     Params(namespace): Params<Namespace>,
-    Extension(used_names): Extension<names::Names>,
     Body(given): Body<RoomDeclaration>,
 ) -> Result<(StatusCode, Json<DeclaredRoom>), Problem> {
     let service = Arc::clone(&caller.service);
@@ -231,13 +229,7 @@ pub(super) async fn room(
         name: name.clone(),
         tenant: Tenant::new(&namespace.domain.unwrap_or_default()),
     };
-    let parse = |texts: Vec<String>| {
-        texts
-            .iter()
-            .map(|text| operations::account("members", text))
-            .collect()
-    };
-    let members: Option<Vec<AccountId>> = given.members.map(parse).transpose()?;
+    let members = caller.members("members", given.members.as_deref()).await?;
     let profile = RoomProfile {
         topic: given.topic,
         cover: given.cover,
@@ -247,11 +239,10 @@ pub(super) async fn room(
         extra: None,
     };
     let id = tim_node_service::names::room_id(&service.runtime, &name, declaration.tenant.as_str())?;
-    let concerned = Concerned::from(members.as_deref().unwrap_or_default()).room(id.as_str());
+    let concerned = Concerned::from(members.ids.as_deref().unwrap_or_default()).room(id.as_str());
     let work = async move {
-        let member_names = used_names.of_body();
         Ok(service
-            .declare_room(&declaration, profile, members, &member_names)
+            .declare_room(&declaration, profile, members.ids, &members.names)
             .await?)
     };
     let declared = caller.make("declare_room", concerned, work, |concerned, declared| {

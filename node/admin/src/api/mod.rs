@@ -81,7 +81,7 @@ pub(super) use route::PREFIX;
 pub use route::Route;
 pub use routes::routes;
 
-use crate::access::AdminState;
+use crate::access::{AccountRef, AdminState, RoomRef};
 use crate::limits;
 use crate::problem::{self, Problem};
 use axum::http::{StatusCode, header};
@@ -125,7 +125,7 @@ use utoipa::{IntoResponses, Modify, OpenApi};
         (name = "tenants", description = "A tenant's size, export and erasure."),
         (name = "cluster", description = "The cluster's state, traffic and recovery."),
     ),
-    components(schemas(problem::Document)),
+    components(schemas(problem::Document, AccountRef, RoomRef)),
     modifiers(&Token),
 )]
 struct Api;

@@ -2,16 +2,16 @@
 
 use super::OrProblem;
 use super::body::Path;
-use crate::access::{Caller, Concerned, Operate, Read};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Caller, Concerned, Operate, Read, RoomRef};
+use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
 use serde::Serialize;
 use std::sync::Arc;
 use tim_core::conversation::PinChange;
+use tim_node_service::Principal;
 use tim_node_service::messenger::Chat;
-use tim_node_service::{Principal, Service};
 use utoipa::ToSchema;
 
 /// The pinned messages of a conversation.
@@ -23,80 +23,82 @@ pub(super) struct Pins {
 
 /// Lists the pinned messages between two accounts.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/pins/{peer}", tag = "messages",
-    operation_id = "listPins", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    operation_id = "listPins", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account.")),
     responses((status = 200, description = "The pinned messages.", body = Pins), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
-    Path((account, peer)): Path<(String, String)>,
+    Path((account, peer)): Path<(AccountRef, AccountRef)>,
 ) -> Result<Json<Pins>, Problem> {
-    read(&caller, between(&account, &peer)?).await
+    read(&caller, between(&caller, &account, &peer).await?).await
 }
 
 /// Pins a message for both accounts. A conversation has at most 10 pins.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/pins/{peer}/{number}", tag = "messages",
-    operation_id = "pinMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "pinMessage", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is pinned."), OrProblem))]
 pub(super) async fn pin(
     caller: Caller<Operate>,
-    Path((account, peer, number)): Path<(String, String, String)>,
+    Path((account, peer, number)): Path<(AccountRef, AccountRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    change(&caller, between(&account, &peer)?, &number, true).await
+    change(&caller, between(&caller, &account, &peer).await?, &number, true).await
 }
 
 /// Unpins a message between two accounts.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/pins/{peer}/{number}", tag = "messages",
-    operation_id = "unpinMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "unpinMessage", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is not pinned."), OrProblem))]
 pub(super) async fn unpin(
     caller: Caller<Operate>,
-    Path((account, peer, number)): Path<(String, String, String)>,
+    Path((account, peer, number)): Path<(AccountRef, AccountRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    change(&caller, between(&account, &peer)?, &number, false).await
+    change(&caller, between(&caller, &account, &peer).await?, &number, false).await
 }
 
 /// Lists the pinned messages of a room.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/pins", tag = "messages",
-    operation_id = "listRoomPins", params(("room" = String, Path, description = "Room ID.")),
+    operation_id = "listRoomPins", params(("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 200, description = "The pinned messages.", body = Pins), OrProblem))]
 pub(super) async fn list_in_room(
     caller: Caller<Read>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
 ) -> Result<Json<Pins>, Problem> {
-    read(&caller, in_room(&caller.service, &room)?).await
+    read(&caller, in_room(&caller, &room).await?).await
 }
 
 /// Pins a message in a room. A room has at most 10 pins.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/pins/{number}", tag = "messages",
-    operation_id = "pinRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "pinRoomMessage", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is pinned."), OrProblem))]
 pub(super) async fn pin_in_room(
     caller: Caller<Operate>,
-    Path((room, number)): Path<(String, String)>,
+    Path((room, number)): Path<(RoomRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    change(&caller, in_room(&caller.service, &room)?, &number, true).await
+    change(&caller, in_room(&caller, &room).await?, &number, true).await
 }
 
 /// Unpins a message in a room.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/pins/{number}", tag = "messages",
-    operation_id = "unpinRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "unpinRoomMessage", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message is not pinned."), OrProblem))]
 pub(super) async fn unpin_in_room(
     caller: Caller<Operate>,
-    Path((room, number)): Path<(String, String)>,
+    Path((room, number)): Path<(RoomRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    change(&caller, in_room(&caller.service, &room)?, &number, false).await
+    change(&caller, in_room(&caller, &room).await?, &number, false).await
 }
 
-fn between(account: &str, peer: &str) -> Result<(Principal, Chat), Problem> {
-    let actor = rooms::actor("account", account, None)?;
-    Ok((actor, Chat::Peer(operations::account("peer", peer)?)))
+async fn between<N>(
+    caller: &Caller<N>,
+    account: &AccountRef,
+    peer: &AccountRef,
+) -> Result<(Principal, Chat), Problem> {
+    let (account, peer) = caller.account_and_peer(account, peer).await?;
+    Ok((Principal::administered(account, None), Chat::Peer(peer)))
 }
 
-fn in_room(service: &Service, room: &str) -> Result<(Principal, Chat), Problem> {
-    Ok((
-        Principal::system(),
-        Chat::Room(rooms::room_id(service, "room", room)?),
-    ))
+async fn in_room<N>(caller: &Caller<N>, room: &RoomRef) -> Result<(Principal, Chat), Problem> {
+    let room = caller.room("room", room).await?;
+    Ok((Principal::system(), Chat::Room(room)))
 }
 
 async fn read(caller: &Caller<Read>, (actor, chat): (Principal, Chat)) -> Result<Json<Pins>, Problem> {
