@@ -57,7 +57,7 @@ pub(super) fn render() -> String {
     routes.sort_by(|one, other| one.path.cmp(&other.path));
     for route in routes {
         let tenants = match route.scope.tenants {
-            Tenants::OwnTenant | Tenants::OwnNamespace => "yes",
+            Tenants::OwnTenant => "yes",
             Tenants::NoTenants => "no",
         };
         let bots = match route.scope.bots {

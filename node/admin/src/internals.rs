@@ -3,7 +3,6 @@
 
 pub use crate::access::console::User;
 pub use crate::access::file::known;
-pub use crate::access::tenant::{ACCOUNTS, DOMAIN, ROOMS};
 pub use crate::access::{Credentials, Token, is_random};
 pub use crate::api::body::{Integer, params, read};
 pub use crate::api::idempotency::record::{Attempt, Claim, KEPT_MS, LEASE_MS};

@@ -1,10 +1,11 @@
-//! The extractor for routes that act as the account in their path.
+//! The extractors for routes that act as the account in their path.
 
 use super::caller::path_params;
-use super::names::ResolvedPath;
 use super::{
-    Admin, AdminState, Bots, Caller, Confinement, Interface, Needs, Observed, Scope, address, started,
+    AccountRef, Admin, AdminState, Bots, Caller, Confinement, Interface, Needs, Observed, Scope, address,
+    started,
 };
+use crate::operations;
 use crate::problem::Problem;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
@@ -26,52 +27,81 @@ pub(crate) struct Actor<N = Admin> {
     pub(crate) principal: Principal,
 }
 
+/// An [`Actor`] and the `{peer}` in its path. They are extracted together so that two names cost one query.
+#[derive(Debug)]
+pub(crate) struct ActorWithPeer<N = Admin> {
+    pub(crate) actor: Actor<N>,
+    pub(crate) peer: AccountId,
+}
+
 impl<N: Needs> FromRequestParts<AdminState> for Actor<N> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
-        let as_given = account_in_path(parts).await;
+        if let Some(bot) = Self::bot(parts, state).await? {
+            return Ok(bot);
+        }
+        let caller = Caller::<N>::from_request_parts(parts, state).await?;
+        let account = in_path(parts, "account").await?;
+        let account = caller.account("account", &account).await?;
+        Ok(Self::administrator(caller, account))
+    }
+}
+
+impl<N: Needs> FromRequestParts<AdminState> for ActorWithPeer<N> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
+        if let Some(actor) = Actor::<N>::bot(parts, state).await? {
+            let peer = in_path(parts, "peer").await?;
+            let peer = actor.caller.account("peer", &peer).await?;
+            return Ok(Self { actor, peer });
+        }
+        let caller = Caller::<N>::from_request_parts(parts, state).await?;
+        let account = in_path(parts, "account").await?;
+        let peer = in_path(parts, "peer").await?;
+        let (account, peer) = caller.account_and_peer(&account, &peer).await?;
+        let actor = Actor::administrator(caller, account);
+        Ok(Self { actor, peer })
+    }
+}
+
+impl<N> Actor<N> {
+    fn administrator(caller: Caller<N>, account: AccountId) -> Self {
+        let principal = caller.confine(Principal::administered(account, None));
+        Self { caller, principal }
+    }
+
+    /// Returns `None` if the request has no bot credential.
+    async fn bot(parts: &mut Parts, state: &AdminState) -> Result<Option<Self>, Problem> {
+        let account = in_path(parts, "account").await;
         let Some(token) = state.access.bot_credential(&parts.headers) else {
-            let caller = Caller::<N>::from_request_parts(parts, state).await?;
-            // The caller has replaced a name in the path.
-            let account = account_in_path(parts).await?;
-            let account = account.ok_or_else(|| Problem::field("account", "invalid account ID"))?;
-            let principal = caller.confine(Principal::administered(account, None));
-            return Ok(Self { caller, principal });
+            return Ok(None);
         };
         let service = started(state)?;
         let from = address(parts)?;
-        let account = as_given.ok().flatten();
-        let principal = admit_bot(&service, (token, from), account, Scope::of(parts).bots).await;
+        // It needs no confinement, because it is only compared with the bot's own ID.
+        let account = account.and_then(|AccountRef(text)| operations::account("account", &text));
+        let principal = admit_bot(&service, (token, from), account.ok(), Scope::of(parts).bots).await;
         let principal = principal.inspect_err(|problem| {
             Observed::refused(Interface::Api, &service, (None, from), problem.name())
         })?;
         let tenant = service.access.has_tenants().then(|| principal.tenant().clone());
         if let Some(tenant) = &tenant {
-            let confinement = Confinement::new(&service, tenant);
-            let mut named = path_params(parts).await.ok_or_else(not_for_bots)?;
-            // It is the bot's own, and may be `me`.
-            named.retain(|(name, _)| name != "account");
-            confinement.check_all(&named).await?;
-            parts.extensions.insert(confinement);
+            parts.extensions.insert(Confinement(tenant.clone()));
         }
         let caller = Caller::bot(service, tenant);
-        Ok(Self { caller, principal })
+        Ok(Some(Self { caller, principal }))
     }
 }
 
-/// Returns `{account}`, or `None` if it is no valid ID.
-async fn account_in_path(parts: &mut Parts) -> Result<Option<AccountId>, Problem> {
-    let params = match parts.extensions.get::<ResolvedPath>().cloned() {
-        Some(ResolvedPath(params)) => params,
-        None => path_params(parts).await.unwrap_or_default(),
-    };
-    let Some((_, text)) = params.iter().find(|(key, _)| key == "account") else {
-        return Ok(None);
-    };
-    let text =
-        tim_address::to_account(text).map_err(|error| Problem::field("account", &error.to_string()))?;
-    Ok(AccountId::new(text).ok())
+/// Returns the path parameter `key`. It fails if the path is not UTF-8.
+async fn in_path(parts: &mut Parts, key: &str) -> Result<AccountRef, Problem> {
+    let params = path_params(parts).await.unwrap_or_default();
+    match params.into_iter().find(|(name, _)| name == key) {
+        Some((_, text)) => Ok(AccountRef(text)),
+        None => Err(Problem::field(key, "invalid account ID")),
+    }
 }
 
 pub(super) fn not_for_bots() -> Problem {

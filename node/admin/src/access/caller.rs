@@ -1,7 +1,7 @@
 //! The extractor that authenticates a caller before the rest of the request is read, and the audit log of its
 //! calls.
 
-use super::names::{Names, ResolvedPath};
+use super::names::Names;
 use super::{Concerned, Confinement, Interface, Observed, Scope, Tenants};
 use crate::access::AdminState;
 use crate::problem::Problem;
@@ -83,19 +83,10 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
             refused(Some(&name), &problem);
             return Err(problem);
         }
-        // The handler resolves the path of its own namespace, and reports one that is not UTF-8.
-        let mut path = path
-            .filter(|_| scope != Tenants::OwnNamespace)
-            .unwrap_or_default();
-        let names = Names::new(&service, tenant.as_ref(), parts)?;
-        if names.resolve_params(&mut path).await? {
-            parts.extensions.insert(ResolvedPath(path.clone()));
-        }
+        let names = Names::new(&service, tenant.as_ref(), parts, &path.unwrap_or_default())?;
         parts.extensions.insert(names.clone());
         if let Some(tenant) = &tenant {
-            let confinement = Confinement::new(&service, tenant);
-            confinement.check_all(&path).await?;
-            parts.extensions.insert(confinement);
+            parts.extensions.insert(Confinement(tenant.clone()));
         }
         Ok(Self {
             name,
@@ -210,10 +201,16 @@ impl<N> Caller<N> {
         self.role
     }
 
-    /// Returns the tenant that it is confined to. The IDs that its request names have been checked by the
-    /// extractors.
+    /// Returns the tenant that it is confined to.
     pub(crate) fn tenant(&self) -> Option<&Tenant> {
         self.tenant.as_ref()
+    }
+
+    /// Makes later names belong to the `domain` of the request's body, rather than to that of its query.
+    pub(crate) fn use_domain(&mut self, domain: &str) {
+        if let Some(names) = &mut self.names {
+            names.use_domain(domain);
+        }
     }
 
     /// Returns the principal, confined to the caller's tenant if it has one.

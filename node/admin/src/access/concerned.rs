@@ -4,6 +4,7 @@
 use tim_core::id::{AccountId, RoomId, SessionId, VirtualRoomId};
 use tim_core::placement::hash;
 use tim_core::tenant::Tenant;
+use tim_node_service::messenger::Chat;
 
 /// Maximum accounts per log line. A call with more logs several lines.
 const ACCOUNTS_PER_LINE: usize = 50;
@@ -31,6 +32,14 @@ impl Concerned {
     pub(crate) fn room(mut self, room: &str) -> Self {
         self.room = Some(hash(room.as_bytes()));
         self
+    }
+
+    /// Adds the other account of a direct conversation, or sets the room.
+    pub(crate) fn chat(self, chat: &Chat) -> Self {
+        match chat {
+            Chat::Peer(peer) => self.account(peer.as_str()),
+            Chat::Room(room) => self.room(room.as_str()),
+        }
     }
 
     /// Sets the connection. The node that holds it logs its account.

@@ -13,7 +13,7 @@ mod scope;
 mod state;
 pub(crate) mod tenant;
 
-pub(super) use actor::Actor;
+pub(super) use actor::{Actor, ActorWithPeer};
 pub(super) use caller::{Admin, Caller, Needs, Operate, Read, address, bearer, console_token, started};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed, continue_trace};

@@ -1,13 +1,13 @@
-//! A backend's own names in place of IDs. The extractors replace each `name:NAME` in a path, query or body
-//! with its ID before a handler sees it, and the response then lists the names of its IDs.
+//! A backend's own names in place of IDs. The caller resolves each `name:NAME` in a reference, and the
+//! response then lists the names of its IDs.
 
-use super::tenant::{ACCOUNTS, DOMAIN, ROOMS};
+use super::tenant::DOMAIN;
 use crate::problem::Problem;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tim_core::id::{AccountId, RoomId};
@@ -18,32 +18,21 @@ use tim_store::AccountRow;
 
 /// The query parameter that requests names in the response to a request that has none.
 pub(crate) const WANTS_NAMES: &str = "names";
-/// The fields of a body that hold accounts, beside [`ACCOUNTS`].
-const ACCOUNT_LISTS: &[&str] = &["accounts", "mentions"];
 
 /// Set once a request has asked for names in its response. The route puts it into the extensions.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NamesWanted(Arc<OnceLock<(Arc<Service>, Option<Tenant>)>>);
 
-/// The values of the path parameters, with IDs in place of names.
-#[derive(Debug, Clone)]
-pub(crate) struct ResolvedPath(pub(crate) Vec<(String, String)>);
-
-/// Resolves the names of one request. An administrator's extractor leaves it in the extensions. A bot gets
-/// none, because users do not learn each other's login names.
+/// Resolves the names of one request. An administrator's extractor also leaves it in the extensions.
 #[derive(Debug, Clone)]
 pub(crate) struct Names {
     service: Arc<Service>,
     tenant: Option<Tenant>,
-    /// The query parameter `domain`.
+    /// The `domain` that the request gives for its names.
     domain: Option<String>,
+    /// Whether the URL has a name, or asks for names.
+    are_in_url: bool,
     wanted: NamesWanted,
-}
-
-/// A text that begins with the prefix, and the field that holds it.
-struct Place<'a> {
-    field: &'a str,
-    text: &'a mut String,
 }
 
 /// Returns the name in `name:NAME`.
@@ -66,6 +55,7 @@ impl Names {
         service: &Arc<Service>,
         tenant: Option<&Tenant>,
         parts: &Parts,
+        path: &[(String, String)],
     ) -> Result<Self, Problem> {
         let query = parts.uri.query().unwrap_or_default();
         let query: Vec<(String, String)> = serde_urlencoded::from_str(query).unwrap_or_default();
@@ -75,95 +65,46 @@ impl Names {
                 .find(|(name, _)| name == wanted)
                 .map(|(_, value)| value)
         };
+        let are_requested = match param(WANTS_NAMES).map(String::as_str) {
+            Some("true") => true,
+            Some("false") | None => false,
+            Some(_) => return Err(Problem::field(WANTS_NAMES, "must be true or false")),
+        };
+        let has_name = path
+            .iter()
+            .chain(&query)
+            .any(|(_, text)| text.starts_with(PREFIX));
         let names = Self {
             service: Arc::clone(service),
             tenant: tenant.cloned(),
             domain: param(DOMAIN).cloned(),
+            are_in_url: has_name || are_requested,
             wanted: parts.extensions.get().cloned().unwrap_or_default(),
         };
-        match param(WANTS_NAMES).map(String::as_str) {
-            Some("true") => names.add_to_response(),
-            Some("false") | None => {}
-            Some(_) => return Err(Problem::field(WANTS_NAMES, "must be true or false")),
+        if are_requested {
+            names.add_to_response();
         }
         Ok(names)
     }
 
     /// Makes the response list the names of its IDs.
-    pub(crate) fn add_to_response(&self) {
+    fn add_to_response(&self) {
         self.wanted
             .0
             .get_or_init(|| (Arc::clone(&self.service), self.tenant.clone()));
     }
 
-    /// Returns whether the request has had a name so far, or asks for names.
-    pub(crate) fn are_used(&self) -> bool {
-        self.wanted.0.get().is_some()
+    /// Returns whether a query parameter is meant for the names, so that a route must accept it although it
+    /// does not declare it. Without a name, `domain` would look like a filter and have no effect.
+    pub(crate) fn takes_param(&self, param: &str) -> bool {
+        param == WANTS_NAMES || (param == DOMAIN && self.are_in_url)
     }
 
-    /// Resolves path or query parameters. Returns whether any had a name.
-    #[crate::boxed]
-    pub(crate) async fn resolve_params(&self, params: &mut [(String, String)]) -> Result<bool, Problem> {
-        let mut places = Vec::new();
-        for (field, text) in params {
-            let holds_id = ACCOUNTS.contains(&field.as_str()) || ROOMS.contains(&field.as_str());
-            if holds_id && text.starts_with(PREFIX) {
-                places.push(Place { field, text });
-            }
+    pub(super) fn use_domain(&mut self, domain: &str) {
+        // With a tenant, a body's domain is always the tenant's, and must not hide another one in the query.
+        if self.tenant.is_none() {
+            self.domain = Some(domain.to_owned());
         }
-        let has_names = !places.is_empty();
-        self.resolve(places).await?;
-        Ok(has_names)
-    }
-
-    /// Resolves the fields of a body, in its own `domain` if it has one.
-    #[crate::boxed]
-    pub(crate) async fn resolve_body(&self, body: &mut Map<String, Value>) -> Result<(), Problem> {
-        let domain = body.get(DOMAIN).and_then(Value::as_str).map(str::to_owned);
-        let mut places = Vec::new();
-        for (field, value) in body {
-            let field = field.as_str();
-            if ![ACCOUNTS, ACCOUNT_LISTS, ROOMS]
-                .iter()
-                .any(|fields| fields.contains(&field))
-            {
-                continue;
-            }
-            let values = match value {
-                Value::Array(values) => values.as_mut_slice(),
-                value => std::slice::from_mut(value),
-            };
-            for value in values {
-                if let Value::String(text) = value
-                    && text.starts_with(PREFIX)
-                {
-                    places.push(Place { field, text });
-                }
-            }
-        }
-        let mut names = self.clone();
-        names.domain = domain.or(names.domain);
-        names.resolve(places).await
-    }
-
-    async fn resolve(&self, places: Vec<Place<'_>>) -> Result<(), Problem> {
-        let mut texts = Vec::new();
-        for place in &places {
-            if !ROOMS.contains(&place.field) {
-                texts.push((place.field, place.text.as_str()));
-            }
-        }
-        let accounts = self.accounts(&texts).await?;
-        for place in places {
-            if ROOMS.contains(&place.field) {
-                if let Some(room) = self.room(place.field, place.text).await? {
-                    *place.text = room.to_string();
-                }
-            } else if let Some(account) = accounts.get(place.text.as_str()) {
-                *place.text = account.to_string();
-            }
-        }
-        Ok(())
     }
 
     /// Returns the ID of a room's name, or `None` if the text is no name.

@@ -1,6 +1,6 @@
-//! The accounts and rooms that a request names. Their text is private to `access`, so a handler gets an ID only
-//! from its [`Caller`], which resolves `name:NAME` and confines the ID to its tenant. It does not matter where
-//! the reference stands in the request, or what its field is called.
+//! The accounts and rooms that a request names. Their text is private to `access`, so a handler gets an ID
+//! only from its [`Caller`], which resolves `name:NAME` and confines the ID to its tenant. It does not matter
+//! where the reference stands in the request, or what its field is called.
 //!
 //! Each method takes the name of the field only for its error messages.
 
@@ -151,8 +151,8 @@ impl<N> Caller<N> {
         Ok(Recipients { visible, missing })
     }
 
-    /// Returns the arguments for `Service::declare_room`, and is safe for nothing else. That function confines
-    /// the members to the room's tenant, whoever the caller is, and its error names the member.
+    /// Returns the arguments for `Service::declare_room`, and is safe for nothing else. That function
+    /// confines the members to the room's tenant, whoever the caller is, and its error names the member.
     #[crate::boxed]
     pub(crate) async fn members(
         &self,

@@ -8,10 +8,8 @@ use axum::http::request::Parts;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tenants {
     NoTenants,
-    /// The extractors check the IDs that the request names. The handler must filter any other list.
+    /// The caller confines the references in the request. The handler must filter any other list.
     OwnTenant,
-    /// The same, but the path is not checked, because the handler resolves its ID within the tenant.
-    OwnNamespace,
 }
 
 /// Which bot credentials of the account in its path a route accepts. An ordinary user's permissions apply on

@@ -4,7 +4,7 @@ use super::OrProblem;
 use super::body::{Body, Params, Path};
 use super::idempotency::{IdempotencyKey, Replay};
 use super::lists::{self, AccountPage, NameOrPage};
-use crate::access::{Actor, Admin, Caller, Operate, Read};
+use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -225,15 +225,15 @@ pub(super) async fn find(
 /// Other names with the same derived ID are then refused. If the account was bound to another name, its
 /// sessions and login tokens are revoked.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/name", tag = "accounts",
-    operation_id = "bindName", params(("account" = String, Path, description = "Account ID.")), request_body = Named,
+    operation_id = "bindName", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = Named,
     responses((status = 204, description = "The name is bound."), OrProblem))]
 pub(super) async fn bind_name(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<Named>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let name = operations::login_name(&service, &given.name, given.domain.as_deref());
     let name = name.filter(|name| name.id == account);
     let observed = "this name and domain have another account ID; an account cannot be renamed";
@@ -245,14 +245,14 @@ pub(super) async fn bind_name(
 
 /// Resets an account's password. Closes its sessions and revokes its login tokens.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/password", tag = "accounts",
-    operation_id = "setPassword", params(("account" = String, Path, description = "Account ID.")), request_body = Password,
+    operation_id = "setPassword", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = Password,
     responses((status = 204, description = "The password is set."), OrProblem))]
 pub(super) async fn set_password(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<Password>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let id = account.clone();
     let work = async move {
@@ -271,13 +271,13 @@ pub(super) async fn set_password(
 
 /// Returns an account's profile.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/profile", tag = "accounts",
-    operation_id = "readProfile", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "readProfile", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The profile.", body = Profile), OrProblem))]
 pub(super) async fn profile(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<Profile>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let work = operations::profile(&caller.service, &account);
     let profile = caller.read("read_profile", work).await?;
     Ok(Json(profile.into()))
@@ -285,14 +285,13 @@ pub(super) async fn profile(
 
 /// Returns a profile that an account's session could read.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/profiles/{peer}", tag = "accounts",
-    operation_id = "readProfileAsAccount", params(("account" = String, Path, description = "Account ID of the reader."), ("peer" = String, Path, description = "Account ID of the profile.")),
+    operation_id = "readProfileAsAccount", params(("account" = AccountRef, Path, description = "Account ID of the reader."), ("peer" = AccountRef, Path, description = "Account ID of the profile.")),
     responses((status = 200, description = "The profile.", body = Profile), OrProblem))]
 pub(super) async fn peer_profile(
-    Actor { caller, principal }: Actor<Read>,
-    Path((_, peer)): Path<(String, String)>,
+    ActorWithPeer { actor, peer }: ActorWithPeer<Read>,
 ) -> Result<Json<Profile>, Problem> {
+    let Actor { caller, principal } = actor;
     let service = &caller.service;
-    let peer = operations::account("peer", &peer)?;
     let work = async {
         let visible = service
             .access
@@ -306,14 +305,14 @@ pub(super) async fn peer_profile(
 
 /// Updates an account's profile.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/profile", tag = "accounts",
-    operation_id = "changeProfile", params(("account" = String, Path, description = "Account ID.")), request_body = Profile,
+    operation_id = "changeProfile", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = Profile,
     responses((status = 200, description = "The complete updated profile.", body = Profile), OrProblem))]
 pub(super) async fn change_profile(
     caller: Caller<Operate>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<Profile>,
 ) -> Result<Json<Profile>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let work = operations::change_profile(Arc::clone(&caller.service), account.clone(), given.into());
     let profile = caller.change("change_profile", Some(&account), work).await?;
     Ok(Json(profile.into()))
@@ -321,14 +320,14 @@ pub(super) async fn change_profile(
 
 /// Creates a login token for one session of an account, valid on any node.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/tokens", tag = "accounts",
-    operation_id = "makeLoginToken", params(("account" = String, Path, description = "Account ID."), IdempotencyKey),
+    operation_id = "makeLoginToken", params(("account" = AccountRef, Path, description = "Account ID."), IdempotencyKey),
     responses((status = 201, description = "The token. It cannot be retrieved later.", body = LoginToken), OrProblem))]
 pub(super) async fn make_token(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     replay: Replay,
 ) -> Result<(StatusCode, Json<LoginToken>), Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let making = operations::make_token(Arc::clone(&caller.service), account.clone().into(), None);
     let work = replay.once(&caller.service, async move {
         let (token, expires_unix_millis) = making.await?;

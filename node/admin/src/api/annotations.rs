@@ -3,8 +3,8 @@
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::messages::bytes;
-use crate::access::{Actor, Concerned, Operate};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Actor, ActorWithPeer, Concerned, Operate, RoomRef};
+use crate::operations;
 use crate::problem::Problem;
 use axum::http::StatusCode;
 use serde::Deserialize;
@@ -68,65 +68,63 @@ impl NewReaction {
 
 /// Edits a direct message on behalf of its author.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "messages",
-    operation_id = "editMessage", params(("account" = String, Path, description = "Account ID of the author."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "editMessage", params(("account" = AccountRef, Path, description = "Account ID of the author."), ("peer" = AccountRef, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
 pub(super) async fn edit(
-    actor: Actor,
-    Path((_, peer, number)): Path<(String, String, String)>,
+    ActorWithPeer { actor, peer }: ActorWithPeer,
+    Path((_, _, number)): Path<(AccountRef, AccountRef, String)>,
     Body(given): Body<MessageEdit>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Peer(operations::account("peer", &peer)?);
-    send(actor, (chat, &number), given.message()?).await
+    send(actor, (Chat::Peer(peer), &number), given.message()?).await
 }
 
 /// Edits a room message on behalf of its author, who must be allowed to send to the room.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages",
-    operation_id = "editRoomMessage", params(("account" = String, Path, description = "Account ID of the author."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "editRoomMessage", params(("account" = AccountRef, Path, description = "Account ID of the author."), ("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
 pub(super) async fn edit_in_room(
     actor: Actor,
-    Path((_, room, number)): Path<(String, String, String)>,
+    Path((_, room, number)): Path<(AccountRef, RoomRef, String)>,
     Body(given): Body<MessageEdit>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Room(rooms::room_id(&actor.caller.service, "room", &room)?);
+    let chat = Chat::Room(actor.caller.room("room", &room).await?);
     send(actor, (chat, &number), given.message()?).await
 }
 
 /// Sets or removes an account's reaction to a direct message.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/history/{peer}/{number}/reaction", tag = "messages",
-    operation_id = "reactToMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "reactToMessage", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
 pub(super) async fn react(
-    actor: Actor,
-    Path((_, peer, number)): Path<(String, String, String)>,
+    ActorWithPeer { actor, peer }: ActorWithPeer,
+    Path((_, _, number)): Path<(AccountRef, AccountRef, String)>,
     Body(given): Body<NewReaction>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Peer(operations::account("peer", &peer)?);
-    send(actor, (chat, &number), given.message()?).await
+    send(actor, (Chat::Peer(peer), &number), given.message()?).await
 }
 
 /// Sets or removes a member's reaction to a room message.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/reaction", tag = "messages",
-    operation_id = "reactToRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "reactToRoomMessage", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     request_body = NewReaction, responses((status = 204, description = "The reaction was set."), OrProblem))]
 pub(super) async fn react_in_room(
     actor: Actor,
-    Path((_, room, number)): Path<(String, String, String)>,
+    Path((_, room, number)): Path<(AccountRef, RoomRef, String)>,
     Body(given): Body<NewReaction>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Room(rooms::room_id(&actor.caller.service, "room", &room)?);
+    let chat = Chat::Room(actor.caller.room("room", &room).await?);
     send(actor, (chat, &number), given.message()?).await
 }
 
 /// Deletes a room message on behalf of its author, or of a leader of higher rank.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}", tag = "messages",
-    operation_id = "revokeRoomMessage", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "revokeRoomMessage", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn revoke_in_room(
     actor: Actor<Operate>,
-    Path((_, room, number)): Path<(String, String, String)>,
+    Path((_, room, number)): Path<(AccountRef, RoomRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Room(rooms::room_id(&actor.caller.service, "room", &room)?);
+    let chat = Chat::Room(actor.caller.room("room", &room).await?);
     revoke(actor, chat, &number).await
 }
 

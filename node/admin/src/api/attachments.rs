@@ -3,15 +3,16 @@
 use super::OrProblem;
 use super::body::{Body, Integer, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
-use crate::access::{Actor, Admin, Caller, Concerned, Read};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Concerned, Read, RoomRef};
+use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
+use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_node_service::messenger::Chat;
-use tim_node_service::{Outcome, Principal, Service, tim};
+use tim_node_service::{Outcome, Principal, tim};
 use tim_wire::extension::TimAttachment;
 use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::structs::{message_kind, operation};
@@ -49,9 +50,9 @@ pub(super) struct AttachmentCopies {
 #[serde(rename_all = "camelCase")]
 pub(super) struct NewUpload {
     /// ID of the recipient.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// Room ID.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// File name, 1 to 255 bytes.
     name: String,
     /// Media type. Default: `application/octet-stream`.
@@ -65,25 +66,25 @@ pub(super) struct NewUpload {
 #[serde(rename_all = "camelCase")]
 pub(super) struct NewCopy {
     /// ID of the other account of the message's conversation.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// ID of the message's room.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// The message's `number` (its `mid`).
     #[schema(value_type = u64)]
     number: Integer<u64>,
     /// ID of the copy's recipient.
-    to_peer: Option<String>,
+    to_peer: Option<AccountRef>,
     /// ID of the room that the copy is for.
-    to_room: Option<String>,
+    to_room: Option<RoomRef>,
 }
 
 /// The message that carries an upload. `peer` or `room` must be the same as in the upload.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct UploadMessage {
     /// ID of the recipient.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// Room ID.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// Message text.
     text: Option<String>,
 }
@@ -126,35 +127,40 @@ impl From<TimAttachment> for Attachment {
     }
 }
 
-/// Returns the conversation that a body names, and what the audit log records of it.
-fn target(
-    service: &Service,
-    sender: &Principal,
-    (peer, room): (Option<String>, Option<String>),
-) -> Result<(Chat, Concerned), Problem> {
-    let concerned = Concerned::from(&sender.account);
+/// Returns the conversation that a body names.
+async fn conversation(
+    caller: &Caller<Admin>,
+    peer: Option<&AccountRef>,
+    room: Option<&RoomRef>,
+) -> Result<Chat, Problem> {
     match (peer, room) {
-        (Some(peer), None) => Ok((
-            Chat::Peer(operations::account("peer", &peer)?),
-            concerned.account(&peer),
-        )),
-        (None, Some(room)) => Ok((
-            Chat::Room(rooms::room_id(service, "room", &room)?),
-            concerned.room(&room),
-        )),
+        (Some(peer), None) => Ok(Chat::Peer(caller.account("peer", peer).await?)),
+        (None, Some(room)) => Ok(Chat::Room(caller.room("room", room).await?)),
         _ => Err(Problem::field("peer", "set either peer or room")),
+    }
+}
+
+impl NewCopy {
+    /// Returns the conversation that the copy is for.
+    async fn target(&self, caller: &Caller<Admin>) -> Result<Chat, Problem> {
+        match (&self.to_peer, &self.to_room) {
+            (Some(peer), None) => Ok(Chat::Peer(caller.account("toPeer", peer).await?)),
+            (None, Some(room)) => Ok(Chat::Room(caller.room("toRoom", room).await?)),
+            _ => Err(Problem::field("toPeer", "set either toPeer or toRoom")),
+        }
     }
 }
 
 /// Returns the attachment limits and an account's usage.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/attachments", tag = "attachments",
-    operation_id = "readAttachmentUsage", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "readAttachmentUsage", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The limits and the usage.", body = AttachmentUsage), OrProblem))]
 pub(super) async fn usage(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<AttachmentUsage>, Problem> {
-    let owner = rooms::actor("account", &account, None)?;
+    let account = caller.account("account", &account).await?;
+    let owner = Principal::administered(account, None);
     let work = async {
         caller.service.accounts.require(&owner.account).await?;
         let copies = caller.service.addresses.file_progress(&owner.account).await?;
@@ -177,7 +183,7 @@ pub(super) async fn usage(
 ///
 /// The account's quota applies. `PUT` the content to the returned path, then send its message.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments", tag = "attachments",
-    operation_id = "beginUpload", params(("account" = String, Path, description = "Account ID of the sender."), IdempotencyKey),
+    operation_id = "beginUpload", params(("account" = AccountRef, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewUpload, responses((status = 201, description = "The reserved attachment.", body = Attachment), OrProblem))]
 pub(super) async fn begin_upload(
     actor: Actor,
@@ -186,7 +192,8 @@ pub(super) async fn begin_upload(
     let caller = actor.caller;
     let sender = actor.principal;
     let service = Arc::clone(&caller.service);
-    let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
+    let chat = conversation(&caller, given.peer.as_ref(), given.room.as_ref()).await?;
+    let concerned = Concerned::from(&sender.account).chat(&chat);
     let work = async move {
         service.accounts.require(&sender.account).await?;
         let media_type = given.media_type.unwrap_or_default();
@@ -203,20 +210,21 @@ pub(super) async fn begin_upload(
 /// The account must be allowed to read the message and to send to the target, and its quota applies. Send the
 /// upload's message next.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/attachment-copies", tag = "attachments",
-    operation_id = "copyAttachment", params(("account" = String, Path, description = "Account ID of the sender."), IdempotencyKey),
+    operation_id = "copyAttachment", params(("account" = AccountRef, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewCopy, responses((status = 201, description = "The completed upload.", body = Attachment), OrProblem))]
 pub(super) async fn copy(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Replayable(replay, given): Replayable<NewCopy>,
 ) -> Result<(StatusCode, Json<Attachment>), Problem> {
     let service = Arc::clone(&caller.service);
-    let sender = rooms::actor("account", &account, None)?;
-    let (source, _) = target(&service, &sender, (given.peer, given.room))?;
-    if given.to_peer.is_some() == given.to_room.is_some() {
-        return Err(Problem::field("toPeer", "set either toPeer or toRoom"));
-    }
-    let (chat, concerned) = target(&service, &sender, (given.to_peer, given.to_room))?;
+    let account = caller.account("account", &account).await?;
+    let sender = Principal::administered(account, None);
+    let source = conversation(&caller, given.peer.as_ref(), given.room.as_ref());
+    let (source, chat) = join(source, given.target(&caller)).await;
+    let source = source?;
+    let chat = chat?;
+    let concerned = Concerned::from(&sender.account).chat(&chat);
     let mid = operations::message_number(&given.number.0.to_string())?;
     let work = async move {
         service.accounts.require(&sender.account).await?;
@@ -232,16 +240,18 @@ pub(super) async fn copy(
 ///
 /// Repeating the request does not duplicate the message.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/attachments/{id}/message", tag = "attachments",
-    operation_id = "sendUpload", params(("account" = String, Path, description = "Account ID of the sender."), ("id" = String, Path, description = "Attachment ID.")),
+    operation_id = "sendUpload", params(("account" = AccountRef, Path, description = "Account ID of the sender."), ("id" = String, Path, description = "Attachment ID.")),
     request_body = UploadMessage, responses((status = 200, description = "The message is stored.", body = SentUpload), OrProblem))]
 pub(super) async fn send(
     caller: Caller<Admin>,
-    Path((account, id)): Path<(String, String)>,
+    Path((account, id)): Path<(AccountRef, String)>,
     Body(given): Body<UploadMessage>,
 ) -> Result<Json<SentUpload>, Problem> {
     let service = Arc::clone(&caller.service);
-    let sender = rooms::actor("account", &account, None)?;
-    let (chat, concerned) = target(&service, &sender, (given.peer, given.room))?;
+    let account = caller.account("account", &account).await?;
+    let sender = Principal::administered(account, None);
+    let chat = conversation(&caller, given.peer.as_ref(), given.room.as_ref()).await?;
+    let concerned = Concerned::from(&sender.account).chat(&chat);
     let mut message = TimMessage {
         od_type: operation::NORMAL,
         // Derived from the random end of the attachment's ID, so that a repeated request is a retry.
@@ -273,13 +283,15 @@ pub(super) async fn send(
 
 /// Returns the attachment of a message between two accounts, with the path to `GET` it from.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}/{number}/attachment", tag = "attachments",
-    operation_id = "readAttachment", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "readAttachment", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_accounts(
-    Actor { caller, principal }: Actor,
-    Path((_, peer, number)): Path<(String, String, String)>,
+    ActorWithPeer { actor, peer }: ActorWithPeer,
+    Path((_, _, number)): Path<(AccountRef, AccountRef, String)>,
 ) -> Result<Json<Attachment>, Problem> {
-    let (chat, concerned) = target(&caller.service, &principal, (Some(peer), None))?;
+    let Actor { caller, principal } = actor;
+    let chat = Chat::Peer(peer);
+    let concerned = Concerned::from(&principal.account).chat(&chat);
     download(&caller, concerned, (principal, chat), &number).await
 }
 
@@ -287,25 +299,26 @@ pub(super) async fn of_accounts(
 ///
 /// A bot must be able to read the message.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history/{number}/attachment", tag = "attachments",
-    operation_id = "readRoomAttachmentAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "readRoomAttachmentAsMember", params(("account" = AccountRef, Path, description = "Account ID of the member."), ("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_member(
     Actor { caller, principal }: Actor,
-    Path((_, room, number)): Path<(String, String, String)>,
+    Path((_, room, number)): Path<(AccountRef, RoomRef, String)>,
 ) -> Result<Json<Attachment>, Problem> {
-    let (chat, concerned) = target(&caller.service, &principal, (None, Some(room)))?;
+    let chat = Chat::Room(caller.room("room", &room).await?);
+    let concerned = Concerned::from(&principal.account).chat(&chat);
     download(&caller, concerned, (principal, chat), &number).await
 }
 
 /// Returns the attachment of a message in a room, with the path to `GET` it from.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/history/{number}/attachment", tag = "attachments",
-    operation_id = "readRoomAttachment", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "readRoomAttachment", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 200, description = "The attachment.", body = Attachment), OrProblem))]
 pub(super) async fn of_room(
     caller: Caller<Admin>,
-    Path((room, number)): Path<(String, String)>,
+    Path((room, number)): Path<(RoomRef, String)>,
 ) -> Result<Json<Attachment>, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let viewer = Principal::administered(tim_core::id::AccountId::system(), None);
     download(
         &caller,

@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
-use crate::access::{Caller, Operate, Read};
+use crate::access::{AccountRef, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -100,14 +100,14 @@ pub(super) fn names(nodes: &[NodeName]) -> Vec<String> {
 
 /// Blocks an account from logging in and closes its sessions on all nodes.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/block", tag = "blocks",
-    operation_id = "blockAccount", params(("account" = String, Path, description = "Account ID.")), request_body = BlockUntil,
+    operation_id = "blockAccount", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = BlockUntil,
     responses((status = 200, description = "The account is blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn block(
     caller: Caller<Operate>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<BlockUntil>,
 ) -> Result<Json<ToldNodes>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let work = operations::block(Arc::clone(&caller.service), account.clone(), given.until_ms()?);
     let untold = caller.change("block_account", Some(&account), work).await?;
     let untold_nodes = names(&untold);
@@ -116,13 +116,13 @@ pub(super) async fn block(
 
 /// Unblocks an account. Has no effect if the account is not blocked.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/block", tag = "blocks",
-    operation_id = "unblockAccount", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "unblockAccount", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The account is not blocked.", body = ToldNodes), OrProblem))]
 pub(super) async fn unblock(
     caller: Caller<Operate>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<ToldNodes>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let work = operations::block(Arc::clone(&caller.service), account.clone(), 0);
     let untold = caller.change("unblock_account", Some(&account), work).await?;
     let untold_nodes = names(&untold);
@@ -164,13 +164,13 @@ pub(super) struct AccountState {
 
 /// Returns an account's domain, creation time and block.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}", tag = "accounts",
-    operation_id = "readAccount", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "readAccount", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The account.", body = AccountState), OrProblem))]
 pub(super) async fn state(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<AccountState>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let databases = &caller.service.runtime.databases;
     let work = async {
         caller.service.accounts.require(&account).await?;

@@ -1,8 +1,7 @@
 //! Extractors for paths, query parameters and bodies. An unknown parameter or field is rejected, with the
-//! most similar name as a hint. An administrator's [`Names`] become IDs, and the values of a caller that has
-//! a tenant then pass its [`Confinement`].
+//! most similar name as a hint. The `domain` of a caller that has a tenant passes its [`Confinement`].
 
-use crate::access::names::{Names, ResolvedPath, WANTS_NAMES};
+use crate::access::names::Names;
 use crate::access::tenant::DOMAIN;
 use crate::access::{AdminState, Confinement};
 use crate::limits;
@@ -59,15 +58,11 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Body<T> {
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
         let confinement = request.extensions().get::<Confinement>().cloned();
-        let names = request.extensions().get::<Names>().cloned();
         let bytes = limits::body(request.into_body(), state).await?;
         let mut body = members::<T>(&bytes)?;
-        if let Some(names) = names {
-            names.resolve_body(&mut body).await?;
-        }
         if let Some(confinement) = confinement {
             let has_domain = has_domain(T::schema());
-            confinement.apply_to_body(&mut body, has_domain).await?;
+            confinement.apply_to_body(&mut body, has_domain)?;
         }
         from_members(body).map(Self)
     }
@@ -79,15 +74,12 @@ impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> fo
     async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
         let mut given = pairs(parts.uri.query().unwrap_or_default())?;
         let has_domain = has_domain(T::schema());
-        if let Some(names) = parts.extensions.get::<Names>().cloned() {
-            names.resolve_params(&mut given).await?;
-            let is_for_names =
-                |name: &str| name == WANTS_NAMES || (name == DOMAIN && !has_domain && names.are_used());
-            given.retain(|(name, _)| !is_for_names(name));
+        if let Some(names) = parts.extensions.get::<Names>() {
+            given.retain(|(name, _)| (name == DOMAIN && has_domain) || !names.takes_param(name));
         }
         check_pairs::<T>(&given)?;
-        if let Some(confinement) = parts.extensions.get::<Confinement>().cloned() {
-            confinement.apply_to_params(&mut given, has_domain).await?;
+        if let Some(confinement) = parts.extensions.get::<Confinement>() {
+            confinement.apply_to_params(&mut given, has_domain)?;
         }
         from_pairs(given).map(Self)
     }
@@ -100,8 +92,8 @@ impl FromRequestParts<AdminState> for Domain {
         let query = parts.uri.query().unwrap_or_default();
         let mut given: Vec<(String, String)> = serde_urlencoded::from_str(query).unwrap_or_default();
         given.retain(|(name, _)| name == "domain");
-        if let Some(confinement) = parts.extensions.get::<Confinement>().cloned() {
-            confinement.apply_to_params(&mut given, true).await?;
+        if let Some(confinement) = parts.extensions.get::<Confinement>() {
+            confinement.apply_to_params(&mut given, true)?;
         }
         Ok(Self(given.first().map(|(_, domain)| Tenant::new(domain))))
     }
@@ -111,14 +103,6 @@ impl<T: DeserializeOwned + Send> FromRequestParts<AdminState> for Path<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
-        if let Some(ResolvedPath(params)) = parts.extensions.get::<ResolvedPath>() {
-            let values = match params.as_slice() {
-                [(_, only)] => Value::from(only.as_str()),
-                several => several.iter().map(|(_, value)| value.as_str()).collect(),
-            };
-            let path = serde_json::from_value(values).map(Self);
-            return path.map_err(|error| invalid(&format!("invalid path: {error}")));
-        }
         let path = extract::Path::from_request_parts(parts, state).await;
         path.map(|extract::Path(values)| Self(values))
             .map_err(|rejection| unreadable(&rejection))

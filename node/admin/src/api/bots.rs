@@ -3,7 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
-use crate::access::{Admin, Caller};
+use crate::access::{AccountRef, Admin, Caller};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -131,14 +131,14 @@ pub(super) async fn create(
 
 /// Sets or replaces a bot account's webhook, with a new signing secret.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/webhook", tag = "accounts",
-    operation_id = "setBotWebhook", params(("account" = String, Path, description = "Account ID of the bot.")),
+    operation_id = "setBotWebhook", params(("account" = AccountRef, Path, description = "Account ID of the bot.")),
     request_body = NewWebhook, responses((status = 200, description = "The secret.", body = WebhookSecret), OrProblem))]
 pub(super) async fn set_webhook(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<NewWebhook>,
 ) -> Result<Json<WebhookSecret>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let bot = account.clone();
     let work = async move { Ok(service.set_bot_webhook(&bot, given.url).await?) };
@@ -148,13 +148,13 @@ pub(super) async fn set_webhook(
 
 /// Removes a bot account's webhook.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/webhook", tag = "accounts",
-    operation_id = "removeBotWebhook", params(("account" = String, Path, description = "Account ID of the bot.")),
+    operation_id = "removeBotWebhook", params(("account" = AccountRef, Path, description = "Account ID of the bot.")),
     responses((status = 204, description = "The account has no webhook."), OrProblem))]
 pub(super) async fn remove_webhook(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let bot = account.clone();
     let work = async move { Ok(service.remove_bot_webhook(&bot).await?) };
@@ -168,14 +168,14 @@ pub(super) async fn remove_webhook(
 /// ordinary user. That of a bot account also has the role `botAccount`, and logs in. To revoke it, remove its
 /// device.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts",
-    operation_id = "issueBotCredential", params(("account" = String, Path, description = "Account ID."), IdempotencyKey),
+    operation_id = "issueBotCredential", params(("account" = AccountRef, Path, description = "Account ID."), IdempotencyKey),
     request_body = NewBotCredential, responses((status = 201, description = "The credential.", body = BotCredential), OrProblem))]
 pub(super) async fn issue(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Replayable(replay, given): Replayable<NewBotCredential>,
 ) -> Result<(StatusCode, Json<BotCredential>), Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {

@@ -3,8 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Integer, Params, Path};
 use super::history::{Message, shown};
-use crate::access::{Actor, Admin, Caller, Concerned, Operate, Read};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Actor, Admin, Caller, Concerned, Operate, Read, RoomRef};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
@@ -12,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::conversation::MemberStateChange;
 use tim_core::id::{AccountId, Mid};
-use tim_node_service::lists;
 use tim_node_service::messenger::{Chat, receipts};
+use tim_node_service::{Principal, lists};
 use tim_wire::extension::{TimConversation, TimHistoryItem};
 use utoipa::{IntoParams, ToSchema};
 
@@ -170,9 +169,9 @@ pub(super) struct SearchQuery {
     /// The substring to find, 1 to 256 bytes. Case is ignored.
     text: String,
     /// Searches only the direct conversation with this account.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// Searches only this room.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// The `token` of the previous page of the same search. Omit for the first page.
     token: Option<String>,
     /// Page size, 1 to 100. Default: 50.
@@ -245,7 +244,7 @@ fn page_size(limit: Option<u32>, default: u32, max: u32) -> Result<u32, Problem>
 ///
 /// It changes nothing. The method is POST because a token can be too long for a URL.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/conversations", tag = "conversations",
-    operation_id = "listConversations", params(("account" = String, Path, description = "Account ID.")), request_body = ConversationQuery,
+    operation_id = "listConversations", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = ConversationQuery,
     responses((status = 200, description = "A page of conversations.", body = Conversations), OrProblem))]
 pub(super) async fn list(
     Actor {
@@ -287,19 +286,20 @@ pub(super) async fn list(
 ///
 /// It changes nothing. The method is POST so that the text stays out of access logs.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/search", tag = "history",
-    operation_id = "searchMessages", params(("account" = String, Path, description = "Account ID.")), request_body = SearchQuery,
+    operation_id = "searchMessages", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = SearchQuery,
     responses((status = 200, description = "A page of messages.", body = SearchResults), OrProblem))]
 pub(super) async fn search(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(query): Body<SearchQuery>,
 ) -> Result<Json<SearchResults>, Problem> {
-    let actor = rooms::actor("account", &account, None)?;
+    let account = caller.account("account", &account).await?;
+    let actor = Principal::administered(account, None);
     let limit = page_size(query.limit, 50, 100)?;
     let chat = match (&query.peer, &query.room) {
         (None, None) => None,
-        (Some(peer), None) => Some(Chat::Peer(operations::account("peer", peer)?)),
-        (None, Some(room)) => Some(Chat::Room(rooms::room_id(&caller.service, "room", room)?)),
+        (Some(peer), None) => Some(Chat::Peer(caller.account("peer", peer).await?)),
+        (None, Some(room)) => Some(Chat::Room(caller.room("room", room).await?)),
         (Some(_), Some(_)) => return Err(Problem::field("peer", "cannot be combined with room")),
     };
     let service = Arc::clone(&caller.service);
@@ -331,19 +331,18 @@ pub(super) async fn search(
 fn concerned(account: &AccountId, chat: Option<&Chat>) -> Concerned {
     let concerned = Concerned::from(account);
     match chat {
-        Some(Chat::Peer(peer)) => concerned.account(peer.as_str()),
-        Some(Chat::Room(room)) => concerned.room(room.as_str()),
+        Some(chat) => concerned.chat(chat),
         None => concerned,
     }
 }
 
 async fn change(
     caller: &Caller<Operate>,
-    account: &str,
+    account: AccountId,
     chat: Chat,
     change: ConversationChange,
 ) -> Result<StatusCode, Problem> {
-    let actor = rooms::actor("account", account, None)?;
+    let actor = Principal::administered(account, None);
     let concerned = concerned(&actor.account, Some(&chat));
     let ConversationChange {
         read_number,
@@ -379,37 +378,39 @@ async fn change(
 
 /// Sets an account's read position or preferences in a direct conversation, or clears or hides it.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/conversations/{peer}", tag = "conversations",
-    operation_id = "changeConversation", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")), request_body = ConversationChange,
+    operation_id = "changeConversation", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account.")), request_body = ConversationChange,
     responses((status = 204, description = "The changes are stored."), OrProblem))]
 pub(super) async fn change_direct(
     caller: Caller<Operate>,
-    Path((account, peer)): Path<(String, String)>,
+    Path((account, peer)): Path<(AccountRef, AccountRef)>,
     Body(changes): Body<ConversationChange>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Peer(operations::account("peer", &peer)?);
-    change(&caller, &account, chat, changes).await
+    let (account, peer) = caller.account_and_peer(&account, &peer).await?;
+    let chat = Chat::Peer(peer);
+    change(&caller, account, chat, changes).await
 }
 
 /// Sets a member's read position or preferences in a room, or clears or hides it.
 #[utoipa::path(patch, path = "/api/v1/accounts/{account}/rooms/{room}/conversation", tag = "conversations",
-    operation_id = "changeRoomConversation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")), request_body = ConversationChange,
+    operation_id = "changeRoomConversation", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID.")), request_body = ConversationChange,
     responses((status = 204, description = "The changes are stored."), OrProblem))]
 pub(super) async fn change_room(
     caller: Caller<Operate>,
-    Path((account, room)): Path<(String, String)>,
+    Path((account, room)): Path<(AccountRef, RoomRef)>,
     Body(changes): Body<ConversationChange>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
-    change(&caller, &account, chat, changes).await
+    let account = caller.account("account", &account).await?;
+    let chat = Chat::Room(caller.room("room", &room).await?);
+    change(&caller, account, chat, changes).await
 }
 
 async fn list_receipts(
     caller: &Caller<Read>,
-    account: &str,
+    account: AccountId,
     chat: Chat,
     query: ReceiptQuery,
 ) -> Result<Json<Receipts>, Problem> {
-    let actor = rooms::actor("account", account, None)?;
+    let actor = Principal::administered(account, None);
     let service = &caller.service;
     let limit = page_size(query.limit, 100, receipts::PAGE_MAX)?;
     let work = async {
@@ -430,26 +431,28 @@ async fn list_receipts(
 
 /// Lists the read positions in a direct conversation, as one account sees them.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/conversations/{peer}/receipts", tag = "conversations",
-    operation_id = "listReceipts", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ReceiptQuery),
+    operation_id = "listReceipts", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), ReceiptQuery),
     responses((status = 200, description = "A page of read positions.", body = Receipts), OrProblem))]
 pub(super) async fn direct_receipts(
     caller: Caller<Read>,
-    Path((account, peer)): Path<(String, String)>,
+    Path((account, peer)): Path<(AccountRef, AccountRef)>,
     Params(query): Params<ReceiptQuery>,
 ) -> Result<Json<Receipts>, Problem> {
-    let chat = Chat::Peer(operations::account("peer", &peer)?);
-    list_receipts(&caller, &account, chat, query).await
+    let (account, peer) = caller.account_and_peer(&account, &peer).await?;
+    let chat = Chat::Peer(peer);
+    list_receipts(&caller, account, chat, query).await
 }
 
 /// Lists the read positions of a room's members. The account must be a member.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/receipts", tag = "conversations",
-    operation_id = "listRoomReceipts", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), ReceiptQuery),
+    operation_id = "listRoomReceipts", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID."), ReceiptQuery),
     responses((status = 200, description = "A page of read positions.", body = Receipts), OrProblem))]
 pub(super) async fn room_receipts(
     caller: Caller<Read>,
-    Path((account, room)): Path<(String, String)>,
+    Path((account, room)): Path<(AccountRef, RoomRef)>,
     Params(query): Params<ReceiptQuery>,
 ) -> Result<Json<Receipts>, Problem> {
-    let chat = Chat::Room(rooms::room_id(&caller.service, "room", &room)?);
-    list_receipts(&caller, &account, chat, query).await
+    let account = caller.account("account", &account).await?;
+    let chat = Chat::Room(caller.room("room", &room).await?);
+    list_receipts(&caller, account, chat, query).await
 }

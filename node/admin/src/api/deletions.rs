@@ -2,8 +2,7 @@
 
 use super::body::{Params, Path};
 use super::{OrProblem, blocks};
-use crate::access::{Admin, Caller, Read};
-use crate::operations;
+use crate::access::{AccountRef, Admin, Caller, Read};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
@@ -112,14 +111,14 @@ async fn begin(
 /// Logins are disabled and sessions are closed immediately. The running nodes then erase the account's data
 /// in the background. The call is idempotent, and the account ID is never reused.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts",
-    operation_id = "deleteAccount", params(("account" = String, Path, description = "Account ID."), How),
+    operation_id = "deleteAccount", params(("account" = AccountRef, Path, description = "Account ID."), How),
     responses((status = 202, description = "The deletion has started.", body = Begun), OrProblem))]
 pub(super) async fn delete(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Params(how): Params<How>,
 ) -> Result<(StatusCode, Json<Begun>), Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let sent = how.messages.unwrap_or_default().into();
     let work = begin(Arc::clone(&caller.service), account.clone(), sent);
     let begun = caller.change("delete_account", Some(&account), work).await?;

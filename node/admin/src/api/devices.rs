@@ -2,8 +2,7 @@
 
 use super::OrProblem;
 use super::body::Path;
-use crate::access::{Caller, Operate, Read};
-use crate::operations;
+use crate::access::{AccountRef, Caller, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
@@ -48,13 +47,13 @@ pub(super) struct Device {
 ///
 /// An account and its address have one list.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/devices", tag = "sessions",
-    operation_id = "listDevices", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "listDevices", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's devices.", body = Devices), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<Devices>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;
@@ -97,13 +96,13 @@ pub(super) async fn list(
 /// account's password, as a new device.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/devices/{device}", tag = "sessions",
     operation_id = "removeDevice",
-    params(("account" = String, Path, description = "Account ID."), ("device" = String, Path, description = "Device ID.")),
+    params(("account" = AccountRef, Path, description = "Account ID."), ("device" = String, Path, description = "Device ID.")),
     responses((status = 204, description = "The device is removed."), OrProblem))]
 pub(super) async fn remove(
     caller: Caller<Operate>,
-    Path((account, device)): Path<(String, String)>,
+    Path((account, device)): Path<(AccountRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {

@@ -3,8 +3,7 @@
 
 use super::OrProblem;
 use super::body::{Params, Path};
-use crate::access::{Actor, Admin, Caller, Concerned};
-use crate::operations;
+use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Concerned, RoomRef};
 use crate::operations::rooms;
 use crate::problem::Problem;
 use axum::Json;
@@ -153,17 +152,16 @@ fn page(part: &Part, messages: Vec<TimHistoryItem>) -> Json<History> {
 
 /// Lists the messages between two accounts, newest first.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/history/{peer}", tag = "history",
-    operation_id = "readHistory", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Part),
+    operation_id = "readHistory", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_accounts(
-    Actor { caller, principal }: Actor,
-    Path((_, peer)): Path<(String, String)>,
+    ActorWithPeer { actor, peer }: ActorWithPeer,
     Params(part): Params<Part>,
 ) -> Result<Json<History>, Problem> {
+    let Actor { caller, principal } = actor;
     let is_bot = !principal.is_administered();
     let account = principal.account;
-    let concerned = Concerned::from(&account).account(&peer);
-    let peer = operations::account("peer", &peer)?;
+    let concerned = Concerned::from(&account).account(peer.as_str());
     let service = Arc::clone(&caller.service);
     let asked = part.asked()?;
     let work = async move {
@@ -191,17 +189,18 @@ pub(super) async fn of_accounts(
 
 /// Lists the messages in a room that a member can read, newest first.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/history", tag = "history",
-    operation_id = "readRoomHistoryAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), Part),
+    operation_id = "readRoomHistoryAsMember", params(("account" = AccountRef, Path, description = "Account ID of the member."), ("room" = RoomRef, Path, description = "Room ID."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_member(
     Actor { caller, principal }: Actor,
-    Path((_, room)): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
     Params(part): Params<Part>,
 ) -> Result<Json<History>, Problem> {
     let service = Arc::clone(&caller.service);
     let asked = part.asked()?;
-    let concerned = Concerned::from(&principal.account).room(&room);
-    let scope = HistoryScope::Room(rooms::room_id(&service, "room", &room)?);
+    let room = caller.room("room", &room).await?;
+    let concerned = Concerned::from(&principal.account).room(room.as_str());
+    let scope = HistoryScope::Room(room);
     let work = async move {
         Ok(service
             .history
@@ -214,14 +213,14 @@ pub(super) async fn of_member(
 
 /// Lists the messages in a room, newest first.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/history", tag = "history",
-    operation_id = "readRoomHistory", params(("room" = String, Path, description = "Room ID."), Part),
+    operation_id = "readRoomHistory", params(("room" = RoomRef, Path, description = "Room ID."), Part),
     responses((status = 200, description = "A page of messages.", body = History), OrProblem))]
 pub(super) async fn of_room(
     caller: Caller<Admin>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Params(part): Params<Part>,
 ) -> Result<Json<History>, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let concerned = Concerned::from(&room);
     let work = rooms::room_history(Arc::clone(&caller.service), room, part.asked()?);
     Ok(page(

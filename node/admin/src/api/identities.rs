@@ -2,8 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Admin, Caller, Read};
-use crate::operations;
+use crate::access::{AccountRef, Admin, Caller, Read};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
@@ -66,13 +65,13 @@ pub(super) struct NewIdentity {
 
 /// Lists an account's sign-on identities.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/identities", tag = "accounts",
-    operation_id = "listIdentities", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "listIdentities", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's identities.", body = LinkedIdentities), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<LinkedIdentities>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;
@@ -103,14 +102,14 @@ pub(super) async fn list(
 /// sign-ons with it end. An identity that this account already has stays bound to its user's `sub`. Unlink it
 /// first to admit another `sub`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/identities", tag = "accounts",
-    operation_id = "linkIdentity", params(("account" = String, Path, description = "Account ID.")), request_body = NewIdentity,
+    operation_id = "linkIdentity", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = NewIdentity,
     responses((status = 200, description = "The identity is linked.", body = LinkedIdentity), OrProblem))]
 pub(super) async fn link(
     caller: Caller<Admin>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<NewIdentity>,
 ) -> Result<Json<LinkedIdentity>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {
@@ -131,13 +130,13 @@ pub(super) async fn link(
 /// The user's next sign-on creates a new account, if the provider's `create_accounts` allows it.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/identities/{identity}", tag = "accounts",
     operation_id = "unlinkIdentity",
-    params(("account" = String, Path, description = "Account ID."), ("identity" = String, Path, description = "ID of the link.")),
+    params(("account" = AccountRef, Path, description = "Account ID."), ("identity" = String, Path, description = "ID of the link.")),
     responses((status = 204, description = "The identity is unlinked."), OrProblem))]
 pub(super) async fn unlink(
     caller: Caller<Admin>,
-    Path((account, id)): Path<(String, String)>,
+    Path((account, id)): Path<(AccountRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {

@@ -5,7 +5,7 @@ use super::blocks::Page;
 use super::body::{Body, Params, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
 use super::rooms::{Accounts, accounts};
-use crate::access::{Actor, Caller, Concerned, Operate, Read};
+use crate::access::{AccountRef, Actor, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms;
 use crate::problem::Problem;
 use axum::Json;
@@ -23,7 +23,7 @@ pub(super) struct NewLink {
     seconds: i64,
     /// Account to act as: the founder (default) or a manager. The link is valid only while that account leads
     /// the room.
-    by: Option<String>,
+    by: Option<AccountRef>,
 }
 
 /// An invitation link.
@@ -52,14 +52,14 @@ pub(super) struct JoinedRoom {
 
 /// Lists the accounts that have an open invitation to a room.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/invitations", tag = "rooms",
-    operation_id = "listRoomInvitations", params(("room" = String, Path, description = "Room ID."), Page),
+    operation_id = "listRoomInvitations", params(("room" = RoomRef, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let work = async { Ok(caller.service.invitees(&room).await?) };
     let invitees = caller.read("list_room_invitations", work).await?;
     accounts(&caller, &invitees, page).await
@@ -67,18 +67,18 @@ pub(super) async fn list(
 
 /// Accepts an account's invitation to a room.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms",
-    operation_id = "acceptInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    operation_id = "acceptInvitation", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 204, description = "The account is a member."), OrProblem))]
 pub(super) async fn accept(
     Actor {
         caller,
         principal: actor,
     }: Actor<Operate>,
-    Path((_, room)): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let concerned = Concerned::from(&actor.account).room(&room);
-    let room = rooms::room_id(&service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
+    let concerned = Concerned::from(&actor.account).room(room.as_str());
     let work = async move { Ok(service.accept_invitation(&actor, &room).await?) };
     caller.change("accept_invitation", concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -86,18 +86,18 @@ pub(super) async fn accept(
 
 /// Declines an account's invitation to a room.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/invitations/{room}", tag = "rooms",
-    operation_id = "declineInvitation", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    operation_id = "declineInvitation", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 204, description = "The invitation was declined."), OrProblem))]
 pub(super) async fn decline(
     Actor {
         caller,
         principal: actor,
     }: Actor<Operate>,
-    Path((_, room)): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let concerned = Concerned::from(&actor.account).room(&room);
-    let room = rooms::room_id(&service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
+    let concerned = Concerned::from(&actor.account).room(room.as_str());
     let work = async move { Ok(service.decline_invitation(&actor, &room).await?) };
     caller.change("decline_invitation", concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)
@@ -107,20 +107,17 @@ pub(super) async fn decline(
 ///
 /// A private room needs the `admin` role.
 #[utoipa::path(post, path = "/api/v1/rooms/{room}/links", tag = "rooms",
-    operation_id = "createLink", params(("room" = String, Path, description = "Room ID."), IdempotencyKey),
+    operation_id = "createLink", params(("room" = RoomRef, Path, description = "Room ID."), IdempotencyKey),
     request_body = NewLink, responses((status = 201, description = "The link.", body = Link), OrProblem))]
 pub(super) async fn create_link(
     caller: Caller<Operate>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Replayable(replay, given): Replayable<NewLink>,
 ) -> Result<(StatusCode, Json<Link>), Problem> {
     let service = Arc::clone(&caller.service);
-    let room = rooms::room_id(&service, "room", &room)?;
-    let (actor, found) = join(
-        rooms::acting(&service, &room, given.by.as_deref()),
-        rooms::find(&service, &room),
-    )
-    .await;
+    let room = caller.room("room", &room).await?;
+    let by = caller.optional_account("by", given.by.as_ref()).await?;
+    let (actor, found) = join(rooms::acting(&service, &room, by), rooms::find(&service, &room)).await;
     let actor = actor?;
     let is_private = found?.private;
     caller.require_admin_if(is_private, "create a link to a private room")?;
@@ -139,14 +136,14 @@ pub(super) async fn create_link(
 
 /// Invalidates all links to a room.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/links", tag = "rooms",
-    operation_id = "revokeLinks", params(("room" = String, Path, description = "Room ID.")),
+    operation_id = "revokeLinks", params(("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 204, description = "The links were revoked."), OrProblem))]
 pub(super) async fn revoke_links(
     caller: Caller<Operate>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let room = rooms::room_id(&service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let concerned = Concerned::from(&room);
     let work = async move { Ok(service.revoke_links(&Principal::system(), &room).await?) };
     caller.change("revoke_links", concerned, work).await?;
@@ -155,15 +152,16 @@ pub(super) async fn revoke_links(
 
 /// Adds an account to the room of a link.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/links", tag = "rooms",
-    operation_id = "joinByLink", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "joinByLink", params(("account" = AccountRef, Path, description = "Account ID.")),
     request_body = LinkToken, responses((status = 200, description = "The account is a member.", body = JoinedRoom), OrProblem))]
 pub(super) async fn join_by_link(
     caller: Caller<Operate>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<LinkToken>,
 ) -> Result<Json<JoinedRoom>, Problem> {
     let service = Arc::clone(&caller.service);
-    let actor = caller.confine(rooms::actor("account", &account, None)?);
+    let account = caller.account("account", &account).await?;
+    let actor = caller.confine(Principal::administered(account, None));
     let concerned = Concerned::from(&actor.account);
     let work = async move { Ok(service.join_by_link(&actor, &given.token).await?.to_string()) };
     let joined = caller.make("join_by_link", concerned, work, |concerned, room: &String| {

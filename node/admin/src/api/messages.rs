@@ -3,8 +3,8 @@
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::idempotency::IdempotencyKey;
-use crate::access::{Admin, Caller, Concerned, Operate};
-use crate::operations;
+use crate::access::{AccountRef, Admin, Caller, Concerned, Operate};
+use crate::operations::{self, TARGETS_MAX};
 use crate::problem::Problem;
 use axum::Json;
 use axum::body::Bytes;
@@ -13,7 +13,6 @@ use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_core::id::AccountId;
 use tim_node_service::tim;
 use tim_wire::TimMessage;
 use utoipa::ToSchema;
@@ -23,7 +22,7 @@ use utoipa::ToSchema;
 #[serde(rename_all = "camelCase")]
 pub struct SystemMessage {
     /// Recipient account IDs, 1 to 1000. Duplicates are ignored.
-    accounts: Vec<String>,
+    accounts: Vec<AccountRef>,
     /// Message text.
     text: Option<String>,
     /// Binary payload, base64-encoded.
@@ -93,12 +92,14 @@ impl SystemMessage {
     }
 }
 
-fn untold((account, problem): (AccountId, Problem)) -> Untold {
-    let (code, detail) = problem.told();
-    Untold {
-        account: account.as_str().to_owned(),
-        code: code.to_owned(),
-        detail: detail.to_owned(),
+impl Untold {
+    fn new(account: String, problem: &Problem) -> Self {
+        let (code, detail) = problem.told();
+        Self {
+            account,
+            code: code.to_owned(),
+            detail: detail.to_owned(),
+        }
     }
 }
 
@@ -114,24 +115,29 @@ pub(super) async fn tell(
     Body(mut given): Body<SystemMessage>,
 ) -> Result<Json<ToldAccounts>, Problem> {
     given.id = given.id.or_else(|| key.message_id());
-    let accounts = operations::targets("accounts", &given.accounts)?;
-    let count = accounts.len();
+    let accounts = std::mem::take(&mut given.accounts);
+    if !(1..=TARGETS_MAX).contains(&accounts.len()) {
+        let observed = format!("{} accounts; valid: 1 to {TARGETS_MAX}", accounts.len());
+        return Err(Problem::field("accounts", &observed));
+    }
     let message = given.message()?;
-    let concerned = Concerned::from(&accounts[..]);
-    let mut missing = accounts.clone();
-    let accounts = caller.visible(accounts).await?;
-    missing.retain(|account| accounts.binary_search(account).is_err());
-    let work = operations::tell(Arc::clone(&caller.service), accounts, message);
-    let mut left = caller.change("send_system_message", concerned, work).await?;
-    left.extend(
-        missing
-            .into_iter()
-            .map(|account| (account, Problem::no_such_account())),
-    );
-    Ok(Json(ToldAccounts {
-        told: count - left.len(),
-        untold: left.into_iter().map(untold).collect(),
-    }))
+    let recipients = caller.recipients("accounts", &accounts).await?;
+    let count = recipients.visible.len();
+    let mut concerned = Concerned::from(&recipients.visible[..]);
+    for account in &recipients.missing {
+        concerned = concerned.account(account);
+    }
+    let work = operations::tell(Arc::clone(&caller.service), recipients.visible, message);
+    let failed = caller.change("send_system_message", concerned, work).await?;
+    let told = count - failed.len();
+    let mut untold = Vec::new();
+    for (account, problem) in failed {
+        untold.push(Untold::new(account.to_string(), &problem));
+    }
+    for account in recipients.missing {
+        untold.push(Untold::new(account, &Problem::no_such_account()));
+    }
+    Ok(Json(ToldAccounts { told, untold }))
 }
 
 /// Sends a message on behalf of a connection.

@@ -2,8 +2,8 @@
 
 use super::body::{Body, Path};
 use super::{OrProblem, annotations};
-use crate::access::{Actor, Caller, Concerned, Operate};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, ActorWithPeer, Caller, Concerned, Operate, RoomRef};
+use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
@@ -62,18 +62,18 @@ pub(super) struct RoomSettings {
 /// Either account may be its author, but a bot deletes only its own. Devices receive a revoke from the
 /// author. Its edits, reactions and attachment are deleted too.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/history/{peer}/{number}", tag = "moderation",
-    operation_id = "deleteMessage", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "deleteMessage", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn delete_message(
-    actor: Actor<Operate>,
-    Path((_, peer, number)): Path<(String, String, String)>,
+    ActorWithPeer { actor, peer }: ActorWithPeer<Operate>,
+    Path((_, _, number)): Path<(AccountRef, AccountRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    let chat = Chat::Peer(operations::account("peer", &peer)?);
+    let chat = Chat::Peer(peer);
     if !actor.principal.is_administered() {
         return annotations::revoke(actor, chat, &number).await;
     }
     let account = actor.principal.account;
-    let concerned = Concerned::from(&account).account(&peer);
+    let concerned = Concerned::from(&account).chat(&chat);
     delete(&actor.caller, concerned, (account, chat), &number).await
 }
 
@@ -81,13 +81,13 @@ pub(super) async fn delete_message(
 ///
 /// Members receive a revoke from its author. Its edits, reactions and attachment are deleted too.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}", tag = "moderation",
-    operation_id = "deleteRoomMessage", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    operation_id = "deleteRoomMessage", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
     responses((status = 204, description = "The message was deleted."), OrProblem))]
 pub(super) async fn delete_room_message(
     caller: Caller<Operate>,
-    Path((room, number)): Path<(String, String)>,
+    Path((room, number)): Path<(RoomRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let concerned = Concerned::from(&room);
     let conversation = (AccountId::system(), Chat::Room(room));
     delete(&caller, concerned, conversation, &number).await
@@ -114,14 +114,14 @@ async fn delete(
 /// Block the account first, and repeat the call until `next` is null. Devices receive a revoke for each
 /// message. Open reports keep their evidence.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/message-erasure", tag = "moderation",
-    operation_id = "eraseRecentMessages", params(("account" = String, Path, description = "Account ID.")), request_body = MessageErasure,
+    operation_id = "eraseRecentMessages", params(("account" = AccountRef, Path, description = "Account ID.")), request_body = MessageErasure,
     responses((status = 200, description = "The step is done.", body = MessageErasureStep), OrProblem))]
 pub(super) async fn erase_recent(
     caller: Caller<Operate>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Body(given): Body<MessageErasure>,
 ) -> Result<Json<MessageErasureStep>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let seconds = given.seconds;
     if !(1..=RECENT_SECONDS_MAX).contains(&seconds) {
         return Err(Problem::field(
@@ -147,17 +147,17 @@ pub(super) async fn erase_recent(
 ///
 /// Members receive an empty reaction from that account.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/history/{number}/reactions/{account}", tag = "moderation",
-    operation_id = "removeReaction", params(("room" = String, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`)."), ("account" = String, Path, description = "Account ID of the reaction's author.")),
+    operation_id = "removeReaction", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`)."), ("account" = AccountRef, Path, description = "Account ID of the reaction's author.")),
     responses((status = 204, description = "The account has no reaction to the message."), OrProblem))]
 pub(super) async fn remove_reaction(
     caller: Caller<Operate>,
-    Path((room, number, account)): Path<(String, String, String)>,
+    Path((room, number, account)): Path<(RoomRef, String, AccountRef)>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let room = rooms::room_id(&service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let mid = operations::message_number(&number)?;
-    let concerned = Concerned::from(&room).account(&account);
-    let author = operations::account("account", &account)?;
+    let author = caller.account("account", &account).await?;
+    let concerned = Concerned::from(&room).account(author.as_str());
     let work = async move {
         let system = Principal::system();
         let removed = service.remove_reaction(&system, (&room, mid), &author).await;
@@ -172,17 +172,17 @@ pub(super) async fn remove_reaction(
 /// A muted member can read and revoke, but cannot send, edit or react. The mute continues if it leaves and
 /// rejoins.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/muted/{account}", tag = "moderation",
-    operation_id = "muteRoomMember", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID.")),
+    operation_id = "muteRoomMember", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID.")),
     request_body = Mute, responses((status = 204, description = "The mute was set."), OrProblem))]
 pub(super) async fn mute(
     caller: Caller<Operate>,
-    Path((room, account)): Path<(String, String)>,
+    Path((room, account)): Path<(RoomRef, AccountRef)>,
     Body(given): Body<Mute>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let room = rooms::room_id(&service, "room", &room)?;
-    let concerned = Concerned::from(&room).account(&account);
-    let member = operations::account("account", &account)?;
+    let room = caller.room("room", &room).await?;
+    let member = caller.account("account", &account).await?;
+    let concerned = Concerned::from(&room).account(member.as_str());
     let work = async move {
         let system = Principal::system();
         Ok(service
@@ -195,15 +195,15 @@ pub(super) async fn mute(
 
 /// Closes or reopens a room, hides its earlier history from new members, or lets only its leaders send.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation",
-    operation_id = "configureRoom", params(("room" = String, Path, description = "Room ID.")),
+    operation_id = "configureRoom", params(("room" = RoomRef, Path, description = "Room ID.")),
     request_body = RoomSettings, responses((status = 204, description = "The settings were changed."), OrProblem))]
 pub(super) async fn configure(
     caller: Caller<Operate>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Body(given): Body<RoomSettings>,
 ) -> Result<StatusCode, Problem> {
     let service = Arc::clone(&caller.service);
-    let room = rooms::room_id(&service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let concerned = Concerned::from(&room);
     caller.require_admin_if(given.history_hidden == Some(false), "reveal a room's history")?;
     let change = RoomConfiguration {

@@ -2,8 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use crate::access::{Caller, Operate, Read};
-use crate::operations;
+use crate::access::{AccountRef, Caller, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
@@ -50,13 +49,13 @@ pub(super) struct PushAddress {
 
 /// Lists an account's push registrations.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/push", tag = "sessions",
-    operation_id = "listPushRegistrations", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "listPushRegistrations", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The registrations.", body = PushRegistrations), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<PushRegistrations>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;
@@ -83,15 +82,15 @@ pub(super) async fn list(
 /// It replaces the device's registration, and lasts 60 days unless it is repeated.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/push/{device}", tag = "sessions",
     operation_id = "registerPush", request_body = PushAddress,
-    params(("account" = String, Path, description = "Account ID."),
+    params(("account" = AccountRef, Path, description = "Account ID."),
         ("device" = String, Path, description = "Device ID, or the `termtyp` of clients that do not name their device.")),
     responses((status = 204, description = "The device is registered."), OrProblem))]
 pub(super) async fn register(
     caller: Caller<Operate>,
-    Path((account, device)): Path<(String, String)>,
+    Path((account, device)): Path<(AccountRef, String)>,
     Body(body): Body<PushAddress>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {
@@ -107,14 +106,14 @@ pub(super) async fn register(
 /// Deletes a device's push registration.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/push/{device}", tag = "sessions",
     operation_id = "unregisterPush",
-    params(("account" = String, Path, description = "Account ID."),
+    params(("account" = AccountRef, Path, description = "Account ID."),
         ("device" = String, Path, description = "Device ID, or the `termtyp` of clients that do not name their device.")),
     responses((status = 204, description = "The device has no registration."), OrProblem))]
 pub(super) async fn unregister(
     caller: Caller<Operate>,
-    Path((account, device)): Path<(String, String)>,
+    Path((account, device)): Path<(AccountRef, String)>,
 ) -> Result<StatusCode, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let owner = account.clone();
     let work = async move {

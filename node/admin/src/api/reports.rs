@@ -3,8 +3,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
-use crate::access::{Caller, Concerned, Operate};
-use crate::operations;
+use crate::access::{AccountRef, Caller, Concerned, Operate};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::{StatusCode, header};
@@ -42,7 +41,7 @@ pub(super) struct ReportFilter {
     /// Only the reports from this domain. Empty selects the default domain.
     domain: Option<String>,
     /// Only the reports about this account and its messages.
-    account: Option<String>,
+    account: Option<AccountRef>,
     /// Page size, 1 to 100 (default 50).
     limit: Option<usize>,
     /// `next` of the previous page.
@@ -275,11 +274,11 @@ pub(super) async fn list(
         .after
         .as_deref()
         .map_or(Some(Position::default()), Position::parse);
-    let account = filter
-        .account
-        .map(|account| operations::account("account", &account));
+    let account = caller
+        .optional_account("account", filter.account.as_ref())
+        .await?;
     let query = Query {
-        account: account.transpose()?,
+        account,
         is_resolved: filter.state == Some(ReportState::Resolved),
         domain: caller
             .tenant()

@@ -5,11 +5,12 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
 use super::idempotency::IdempotencyKey;
-use crate::access::{Actor, Caller, Concerned, Operate, Read};
+use crate::access::{AccountRef, Actor, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms::{self, About};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
+use futures::future::join3;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use utoipa::{IntoParams, ToSchema};
 #[derive(Deserialize, ToSchema)]
 pub(super) struct NewRoom {
     /// Account ID of the founder, who becomes the first member.
-    founder: String,
+    founder: AccountRef,
     /// Room topic.
     topic: String,
     /// Whether joining requires approval. If false, any account can join.
@@ -87,11 +88,11 @@ pub(super) struct Room {
 pub(super) struct RoomChange {
     /// Account to act as. Default: the founder. A manager can change every field except `founder` and
     /// `managers`.
-    by: Option<String>,
+    by: Option<AccountRef>,
     /// Transfers ownership to this member.
-    founder: Option<String>,
+    founder: Option<AccountRef>,
     /// Replaces the list of managers. At most 256, all of whom must be members.
-    managers: Option<Vec<String>>,
+    managers: Option<Vec<AccountRef>>,
     /// Room topic.
     topic: Option<String>,
     /// Cover image.
@@ -109,7 +110,7 @@ pub(super) struct RoomChange {
 #[into_params(parameter_in = Query)]
 pub(super) struct By {
     /// Account to act as: the founder (default), a manager or, in an open room, any member.
-    by: Option<String>,
+    by: Option<AccountRef>,
     /// Text to include in the notification, at most 1 KiB. It needs the `admin` role.
     text: Option<String>,
 }
@@ -160,17 +161,29 @@ pub(super) async fn accounts(
 }
 
 impl RoomChange {
-    fn bean(self) -> TimRoomBean {
-        TimRoomBean {
-            founder: self.founder,
-            managers: self.managers,
+    /// Returns `by` and the change.
+    async fn resolve(self, caller: &Caller<Operate>) -> Result<(Option<AccountId>, TimRoomBean), Problem> {
+        // Their names are read together, in one round trip.
+        let (by, founder, managers) = join3(
+            caller.optional_account("by", self.by.as_ref()),
+            caller.optional_account("founder", self.founder.as_ref()),
+            caller.accounts("managers", self.managers.as_deref().unwrap_or_default()),
+        )
+        .await;
+        let by = by?;
+        let founder = founder?.map(String::from);
+        let managers: Vec<String> = managers?.into_iter().map(String::from).collect();
+        let bean = TimRoomBean {
+            founder,
+            managers: self.managers.is_some().then_some(managers),
             cover: self.cover,
             topic: self.topic,
             label: self.label,
             kind: self.kind,
             extend: self.extend,
             ..TimRoomBean::default()
-        }
+        };
+        Ok((by, bean))
     }
 }
 
@@ -178,15 +191,18 @@ impl RoomChange {
 #[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", request_body = NewRoom, params(IdempotencyKey),
     operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
-    caller: Caller<Operate>,
+    mut caller: Caller<Operate>,
     IdempotencyKey(key): IdempotencyKey,
     Body(given): Body<NewRoom>,
 ) -> Result<(StatusCode, Json<RoomId>), Problem> {
     if given.topic.is_empty() {
         return Err(Problem::field("topic", "a string is required"));
     }
-    let founder = rooms::actor("founder", &given.founder, given.domain)?;
-    let account = founder.account.clone();
+    if let Some(domain) = &given.domain {
+        caller.use_domain(domain);
+    }
+    let account = caller.account("founder", &given.founder).await?;
+    let founder = Principal::administered(account.clone(), given.domain);
     let private = given.private.unwrap_or_default();
     let service = Arc::clone(&caller.service);
     let work = async move {
@@ -208,11 +224,11 @@ pub(super) async fn create(
 
 /// Returns a room, unless it was cancelled.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}", tag = "rooms",
-    operation_id = "findRoom", params(("room" = String, Path, description = "Room ID.")),
+    operation_id = "findRoom", params(("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 200, description = "The room.", body = Room), OrProblem))]
-pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Result<Json<Room>, Problem> {
+pub(super) async fn find(caller: Caller<Read>, Path(room): Path<RoomRef>) -> Result<Json<Room>, Problem> {
     let service = &caller.service;
-    let room = rooms::room_id(service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let found = caller.read("find_room", rooms::find(service, &room)).await?;
     let profile = found.profile.clone();
     let managers = caller.visible(found.managers.clone()).await?;
@@ -238,35 +254,36 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<String>) -> Resu
 
 /// Updates a room's details, managers or owner. `founder` and `managers` need the `admin` role.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}", tag = "rooms",
-    operation_id = "changeRoom", params(("room" = String, Path, description = "Room ID.")), request_body = RoomChange,
+    operation_id = "changeRoom", params(("room" = RoomRef, Path, description = "Room ID.")), request_body = RoomChange,
     responses((status = 204, description = "The room was updated."), OrProblem))]
 pub(super) async fn change(
     caller: Caller<Operate>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Body(given): Body<RoomChange>,
 ) -> Result<StatusCode, Problem> {
     let changes_leaders = given.founder.is_some() || given.managers.is_some();
     caller.require_admin_if(changes_leaders, "change a room's founder or managers")?;
-    let id = rooms::room_id(&caller.service, "room", &room)?;
-    let actor = rooms::acting(&caller.service, &id, given.by.as_deref()).await?;
-    let concerned = Concerned::from(&actor.account).room(&room);
-    let work = rooms::change(Arc::clone(&caller.service), actor, room, given.bean());
+    let room = caller.room("room", &room).await?;
+    let (by, bean) = given.resolve(&caller).await?;
+    let actor = rooms::acting(&caller.service, &room, by).await?;
+    let concerned = Concerned::from(&actor.account).room(room.as_str());
+    let work = rooms::change(Arc::clone(&caller.service), actor, room.to_string(), bean);
     caller.change("change_room", concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Cancels a room. The founder must be its only member, unless `removeMembers` is set.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}", tag = "rooms",
-    operation_id = "endRoom", params(("room" = String, Path, description = "Room ID."), Cancellation),
+    operation_id = "endRoom", params(("room" = RoomRef, Path, description = "Room ID."), Cancellation),
     responses((status = 204, description = "The room was cancelled."), OrProblem))]
 pub(super) async fn cancel(
     caller: Caller<Operate>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Params(cancellation): Params<Cancellation>,
 ) -> Result<StatusCode, Problem> {
     if cancellation.remove_members == Some(true) {
         let service = Arc::clone(&caller.service);
-        let room = rooms::room_id(&service, "room", &room)?;
+        let room = caller.room("room", &room).await?;
         let concerned = Concerned::from(&room);
         let work = async move { Ok(service.delete_room(&room).await?) };
         caller.change("delete_room", concerned, work).await?;
@@ -278,14 +295,14 @@ pub(super) async fn cancel(
 
 /// Lists a room's members.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms",
-    operation_id = "listRoomMembers", params(("room" = String, Path, description = "Room ID."), Page),
+    operation_id = "listRoomMembers", params(("room" = RoomRef, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
 pub(super) async fn members(
     caller: Caller<Read>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let work = rooms::members(&caller.service, &room);
     let members = caller.read("list_room_members", work).await?;
     accounts(&caller, &members, page).await
@@ -293,14 +310,14 @@ pub(super) async fn members(
 
 /// Lists the members of a room that an account is in.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms/{room}/members", tag = "rooms",
-    operation_id = "listRoomMembersAsMember", params(("account" = String, Path, description = "Account ID of the member."), ("room" = String, Path, description = "Room ID."), Page),
+    operation_id = "listRoomMembersAsMember", params(("account" = AccountRef, Path, description = "Account ID of the member."), ("room" = RoomRef, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
 pub(super) async fn fellow_members(
     Actor { caller, principal }: Actor<Read>,
-    Path((_, room)): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let work = async { Ok(caller.service.access.members(&room, &principal.account).await?) };
     let members = caller.read("list_room_members", work).await?;
     accounts(&caller, &members, page).await
@@ -308,14 +325,14 @@ pub(super) async fn fellow_members(
 
 /// Lists the accounts banned from a room.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/banned", tag = "rooms",
-    operation_id = "listRoomBans", params(("room" = String, Path, description = "Room ID."), Page),
+    operation_id = "listRoomBans", params(("room" = RoomRef, Path, description = "Room ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Accounts), OrProblem))]
 pub(super) async fn banned(
     caller: Caller<Read>,
-    Path(room): Path<String>,
+    Path(room): Path<RoomRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", &room).await?;
     let work = rooms::banned(&caller.service, &room);
     let banned = caller.read("list_room_bans", work).await?;
     accounts(&caller, &banned, page).await
@@ -327,11 +344,11 @@ pub(super) async fn banned(
 /// friend of `by` is only invited; `acceptInvitation` makes it a member. In a declared room, the account
 /// always becomes a member.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
-    operation_id = "pullIntoRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    operation_id = "pullIntoRoom", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is a member, or invited."), OrProblem))]
 pub(super) async fn pull(
     caller: Caller<Operate>,
-    Path((room, account)): Path<(String, String)>,
+    Path((room, account)): Path<(RoomRef, AccountRef)>,
     Params(by): Params<By>,
 ) -> Result<StatusCode, Problem> {
     let what = ("pull_into_room", RoomOperation::Pull);
@@ -340,11 +357,11 @@ pub(super) async fn pull(
 
 /// Removes a member from a room, or withdraws an invitation. The account can rejoin.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
-    operation_id = "kickFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    operation_id = "kickFromRoom", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is no longer a member."), OrProblem))]
 pub(super) async fn kick(
     caller: Caller<Operate>,
-    Path((room, account)): Path<(String, String)>,
+    Path((room, account)): Path<(RoomRef, AccountRef)>,
     Params(by): Params<By>,
 ) -> Result<StatusCode, Problem> {
     let what = ("kick_from_room", RoomOperation::Kick);
@@ -353,11 +370,11 @@ pub(super) async fn kick(
 
 /// Rejects a request to join a private room.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/applications/{account}", tag = "rooms",
-    operation_id = "rejectApplication", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    operation_id = "rejectApplication", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID."), By),
     responses((status = 204, description = "The join request was rejected."), OrProblem))]
 pub(super) async fn reject(
     caller: Caller<Operate>,
-    Path((room, account)): Path<(String, String)>,
+    Path((room, account)): Path<(RoomRef, AccountRef)>,
     Params(by): Params<By>,
 ) -> Result<StatusCode, Problem> {
     let what = ("reject_from_room", RoomOperation::Refuse);
@@ -366,11 +383,11 @@ pub(super) async fn reject(
 
 /// Removes an account from a room and bans it.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/banned/{account}", tag = "rooms",
-    operation_id = "banFromRoom", params(("room" = String, Path, description = "Room ID."), ("account" = String, Path, description = "Account ID."), By),
+    operation_id = "banFromRoom", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID."), By),
     responses((status = 204, description = "The account is banned."), OrProblem))]
 pub(super) async fn ban(
     caller: Caller<Operate>,
-    Path((room, account)): Path<(String, String)>,
+    Path((room, account)): Path<(RoomRef, AccountRef)>,
     Params(by): Params<By>,
 ) -> Result<StatusCode, Problem> {
     let what = ("ban_from_room", RoomOperation::Ban);
@@ -380,19 +397,21 @@ pub(super) async fn ban(
 async fn ask(
     caller: &Caller<Operate>,
     (operation, action): (&'static str, RoomOperation),
-    (room, other): (String, Option<String>),
+    (room, other): (RoomRef, Option<AccountRef>),
     by: By,
 ) -> Result<StatusCode, Problem> {
-    let id = rooms::room_id(&caller.service, "room", &room)?;
-    let other = other
-        .map(|other| crate::operations::account("account", &other))
-        .transpose()?;
-    let actor = rooms::acting(&caller.service, &id, by.by.as_deref()).await?;
-    let reveals = action == RoomOperation::Pull && rooms::find(&caller.service, &id).await?.private;
+    let room = caller.room("room", &room).await?;
+    let other = caller.optional_account("account", other.as_ref()).await?;
+    let leader = caller.optional_account("by", by.by.as_ref()).await?;
+    let actor = rooms::acting(&caller.service, &room, leader).await?;
+    let reveals = action == RoomOperation::Pull && rooms::find(&caller.service, &room).await?.private;
     caller.require_admin_if(reveals, "add a member to a private room")?;
-    let other = other.map(|other| other.as_str().to_owned());
-    let text = by.text;
-    in_room(caller, (operation, action), actor, About { room, other, text }).await
+    let about = About {
+        room: room.to_string(),
+        other: other.map(String::from),
+        text: by.text,
+    };
+    in_room(caller, (operation, action), actor, about).await
 }
 
 /// Runs a room operation on behalf of an account.

@@ -5,8 +5,7 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Params, Path};
 use super::rooms::{in_room, page_of};
-use crate::access::{Actor, Caller, Concerned, Operate, Read};
-use crate::operations;
+use crate::access::{AccountRef, Actor, ActorWithPeer, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms::{self, About, List};
 use crate::problem::Problem;
 use axum::Json;
@@ -47,10 +46,10 @@ pub(super) struct Rooms {
 async fn listed(
     caller: &Caller<Read>,
     operation: &'static str,
-    account: &str,
+    account: &AccountRef,
     (which, page): (List, Page),
 ) -> Result<(Vec<String>, Option<String>), Problem> {
-    let account = operations::account("account", account)?;
+    let account = caller.account("account", account).await?;
     let work = async {
         let mut listed = rooms::list(&caller.service, &account, which.clone()).await?;
         if caller.tenant().is_none() {
@@ -67,11 +66,11 @@ async fn listed(
 
 /// Lists an account's friends.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/roster", tag = "rosters",
-    operation_id = "listRoster", params(("account" = String, Path, description = "Account ID."), Page),
+    operation_id = "listRoster", params(("account" = AccountRef, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of friends.", body = Roster), OrProblem))]
 pub(super) async fn friends(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Roster>, Problem> {
     let (accounts, next) = listed(&caller, "list_roster", &account, (List::Friends, page)).await?;
@@ -80,11 +79,11 @@ pub(super) async fn friends(
 
 /// Lists the accounts that an account has blocked.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-accounts", tag = "rosters",
-    operation_id = "listBlockedAccounts", params(("account" = String, Path, description = "Account ID."), Page),
+    operation_id = "listBlockedAccounts", params(("account" = AccountRef, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of accounts.", body = Roster), OrProblem))]
 pub(super) async fn blocked(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Roster>, Problem> {
     let what = (List::BlockedAccounts, page);
@@ -94,11 +93,11 @@ pub(super) async fn blocked(
 
 /// Lists the rooms that an account belongs to.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/rooms", tag = "rosters",
-    operation_id = "listRoomsOfAccount", params(("account" = String, Path, description = "Account ID."), Page),
+    operation_id = "listRoomsOfAccount", params(("account" = AccountRef, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn rooms_of(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Rooms>, Problem> {
     let (rooms, next) = listed(&caller, "list_rooms", &account, (List::Rooms, page)).await?;
@@ -107,11 +106,11 @@ pub(super) async fn rooms_of(
 
 /// Lists the rooms that an account has blocked.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/blocked-rooms", tag = "rosters",
-    operation_id = "listBlockedRooms", params(("account" = String, Path, description = "Account ID."), Page),
+    operation_id = "listBlockedRooms", params(("account" = AccountRef, Path, description = "Account ID."), Page),
     responses((status = 200, description = "A page of rooms.", body = Rooms), OrProblem))]
 pub(super) async fn blocked_rooms(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Rooms>, Problem> {
     let what = (List::BlockedRooms, page);
@@ -120,18 +119,19 @@ pub(super) async fn blocked_rooms(
 }
 
 async fn with_peer(
-    Actor {
-        caller,
-        principal: actor,
-    }: Actor<Operate>,
+    ActorWithPeer { actor, peer }: ActorWithPeer<Operate>,
     (operation, action): (&'static str, Operation),
-    (_, peer): (String, String),
     text: Option<String>,
 ) -> Result<StatusCode, Problem> {
-    operations::account("peer", &peer)?;
+    let Actor { caller, principal } = actor;
     caller.check_notice_text(text.as_deref())?;
-    let concerned = Concerned::from(&actor.account).account(&peer);
-    let work = rooms::roster(Arc::clone(&caller.service), actor, action, (peer, text));
+    let concerned = Concerned::from(&principal.account).account(peer.as_str());
+    let work = rooms::roster(
+        Arc::clone(&caller.service),
+        principal,
+        action,
+        (peer.to_string(), text),
+    );
     caller.change(operation, concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -140,52 +140,42 @@ async fn with_peer(
 ///
 /// A bot can only accept one.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters",
-    operation_id = "addToRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account."), Words),
+    operation_id = "addToRoster", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account."), Words),
     responses((status = 204, description = "The friend request was sent or accepted."), OrProblem))]
 pub(super) async fn add(
-    actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
+    both: ActorWithPeer<Operate>,
     Params(words): Params<Words>,
 ) -> Result<StatusCode, Problem> {
     let what = ("add_to_roster", Operation::AddFriend);
-    with_peer(actor, what, both, words.text).await
+    with_peer(both, what, words.text).await
 }
 
 /// Removes a friendship from both rosters.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/roster/{peer}", tag = "rosters",
-    operation_id = "removeFromRoster", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    operation_id = "removeFromRoster", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The accounts are no longer friends."), OrProblem))]
-pub(super) async fn remove(
-    actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
-) -> Result<StatusCode, Problem> {
+pub(super) async fn remove(both: ActorWithPeer<Operate>) -> Result<StatusCode, Problem> {
     let what = ("remove_from_roster", Operation::RemoveFriend);
-    with_peer(actor, what, both, None).await
+    with_peer(both, what, None).await
 }
 
 /// Blocks another account on behalf of an account, and removes any friendship between them.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters",
-    operation_id = "blockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    operation_id = "blockPeer", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The other account is blocked."), OrProblem))]
-pub(super) async fn block(
-    actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
-) -> Result<StatusCode, Problem> {
+pub(super) async fn block(both: ActorWithPeer<Operate>) -> Result<StatusCode, Problem> {
     let what = ("block_for_account", Operation::BlockAccount);
-    with_peer(actor, what, both, None).await
+    with_peer(both, what, None).await
 }
 
 /// Unblocks another account on behalf of an account.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/blocked-accounts/{peer}", tag = "rosters",
-    operation_id = "unblockPeer", params(("account" = String, Path, description = "Account ID."), ("peer" = String, Path, description = "ID of the other account.")),
+    operation_id = "unblockPeer", params(("account" = AccountRef, Path, description = "Account ID."), ("peer" = AccountRef, Path, description = "ID of the other account.")),
     responses((status = 204, description = "The other account is not blocked."), OrProblem))]
-pub(super) async fn unblock(
-    actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
-) -> Result<StatusCode, Problem> {
+pub(super) async fn unblock(both: ActorWithPeer<Operate>) -> Result<StatusCode, Problem> {
     // Removing a friend also lifts the block.
     let what = ("unblock_for_account", Operation::RemoveFriend);
-    with_peer(actor, what, both, None).await
+    with_peer(both, what, None).await
 }
 
 async fn with_room(
@@ -194,12 +184,12 @@ async fn with_room(
         principal: actor,
     }: Actor<Operate>,
     what: (&'static str, RoomOperation),
-    (_, room): (String, String),
+    room: &RoomRef,
     text: Option<String>,
 ) -> Result<StatusCode, Problem> {
-    rooms::room_id(&caller.service, "room", &room)?;
+    let room = caller.room("room", room).await?;
     let about = About {
-        room,
+        room: room.to_string(),
         other: None,
         text,
     };
@@ -209,35 +199,35 @@ async fn with_room(
 /// Joins an open room, or requests to join a private one, on behalf of an account. Also removes the account's
 /// block on the room.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters",
-    operation_id = "joinRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID."), Words),
+    operation_id = "joinRoom", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID."), Words),
     responses((status = 204, description = "The account joined the room or requested to join."), OrProblem))]
 pub(super) async fn join(
     actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
     Params(words): Params<Words>,
 ) -> Result<StatusCode, Problem> {
-    with_room(actor, ("join_room", RoomOperation::Join), both, words.text).await
+    with_room(actor, ("join_room", RoomOperation::Join), &room, words.text).await
 }
 
 /// Leaves a room on behalf of an account.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/rooms/{room}", tag = "rosters",
-    operation_id = "leaveRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    operation_id = "leaveRoom", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left."), OrProblem))]
 pub(super) async fn leave(
     actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
 ) -> Result<StatusCode, Problem> {
-    with_room(actor, ("leave_room", RoomOperation::Leave), both, None).await
+    with_room(actor, ("leave_room", RoomOperation::Leave), &room, None).await
 }
 
 /// Leaves and blocks a room on behalf of an account. The account cannot be added again until it joins by
 /// itself.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/blocked-rooms/{room}", tag = "rosters",
-    operation_id = "blockRoom", params(("account" = String, Path, description = "Account ID."), ("room" = String, Path, description = "Room ID.")),
+    operation_id = "blockRoom", params(("account" = AccountRef, Path, description = "Account ID."), ("room" = RoomRef, Path, description = "Room ID.")),
     responses((status = 204, description = "The account has left and blocked the room."), OrProblem))]
 pub(super) async fn block_room(
     actor: Actor<Operate>,
-    Path(both): Path<(String, String)>,
+    Path((_, room)): Path<(AccountRef, RoomRef)>,
 ) -> Result<StatusCode, Problem> {
-    with_room(actor, ("block_room", RoomOperation::Block), both, None).await
+    with_room(actor, ("block_room", RoomOperation::Block), &room, None).await
 }

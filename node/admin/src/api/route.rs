@@ -1,7 +1,7 @@
 //! One route of the admin API.
 
 use crate::access::names::NamesWanted;
-use crate::access::{Actor, AdminState, Bots, Caller, Needs, Scope, started};
+use crate::access::{Actor, ActorWithPeer, AdminState, Bots, Caller, Needs, Scope, started};
 use crate::problem::Problem;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
@@ -33,12 +33,13 @@ pub struct Route {
 
 /// An extractor that requires the role `N`, or a handler's arguments that begin with one.
 #[diagnostic::on_unimplemented(
-    message = "the handler's first argument must be `Caller<{N}>` or `Actor<{N}>`"
+    message = "the handler's first argument must be `Caller<{N}>`, `Actor<{N}>` or `ActorWithPeer<{N}>`"
 )]
 pub(super) trait Requires<N> {}
 
 impl<N> Requires<N> for Caller<N> {}
 impl<N> Requires<N> for Actor<N> {}
+impl<N> Requires<N> for ActorWithPeer<N> {}
 impl<N> Requires<N> for Result<Actor<N>, Problem> {}
 // Axum puts a marker `M` before the arguments.
 impl<N, M, A: Requires<N>> Requires<N> for (M, A) {}

@@ -31,8 +31,8 @@ macro_rules! routes {
 
 routes! {
     accounts::register:                 Admin,   OwnTenant, NoBots;
-    declarations::account:              Admin,   OwnNamespace, NoBots;
-    declarations::accounts:             Admin,   OwnNamespace, NoBots;
+    declarations::account:              Admin,   OwnTenant, NoBots;
+    declarations::accounts:             Admin,   OwnTenant, NoBots;
     accounts::find:                     Read,    OwnTenant, NoBots;
     import::import:                     Admin,   NoTenants, NoBots;
     bulk_import::records:               Admin,   NoTenants, NoBots;
@@ -73,7 +73,7 @@ routes! {
     messages::tell:                     Operate, OwnTenant, NoBots;
     messages::send_as:                  Admin,   NoTenants, NoBots;
     virtual_rooms::create:              Operate, OwnTenant, NoBots;
-    virtual_rooms::remove:              Operate, OwnNamespace, NoBots;
+    virtual_rooms::remove:              Operate, OwnTenant, NoBots;
     rosters::friends:                   Read,    OwnTenant, NoBots;
     rosters::add:                       Operate, OwnTenant, BotAccounts;
     rosters::remove:                    Operate, OwnTenant, BotAccounts;
@@ -87,7 +87,7 @@ routes! {
     rosters::block_room:                Operate, OwnTenant, NoBots;
     lists::rooms:                       Read,    OwnTenant, NoBots;
     rooms::create:                      Operate, OwnTenant, NoBots;
-    declarations::room:                 Admin,   OwnNamespace, NoBots;
+    declarations::room:                 Admin,   OwnTenant, NoBots;
     rooms::find:                        Read,    OwnTenant, NoBots;
     rooms::change:                      Operate, OwnTenant, NoBots;
     rooms::cancel:                      Operate, OwnTenant, NoBots;

@@ -5,11 +5,11 @@ use super::body::{Body, Integer};
 use super::history::{Message, shown};
 use super::idempotency::IdempotencyKey;
 use super::messages::bytes;
-use crate::access::{Actor, Concerned};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Actor, Concerned, RoomRef};
 use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
+use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,9 +32,9 @@ pub(super) struct NewMessage {
     id: Option<Integer<i64>>,
     /// ID of the recipient. With `room`, both accounts must be its members, and no other member sees the
     /// message: it is a direct message that names the room.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// Room ID.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// Message text.
     text: Option<String>,
     /// Binary payload, base64-encoded.
@@ -49,7 +49,7 @@ pub(super) struct NewMessage {
     #[schema(value_type = Option<u64>)]
     reply_to: Option<Integer<u64>>,
     /// IDs of the mentioned accounts, or `["*"]` for all members of a room.
-    mentions: Option<Vec<String>>,
+    mentions: Option<Vec<AccountRef>>,
     /// ID of a completed upload for the same conversation.
     attachment: Option<String>,
 }
@@ -99,8 +99,8 @@ impl References {
 }
 
 impl NewMessage {
-    /// Returns the message without a recipient.
-    fn content(self, key: &IdempotencyKey) -> Result<TimMessage, Problem> {
+    /// Returns the message without a recipient. `mentions` has IDs in place of names.
+    fn content(self, key: &IdempotencyKey, mentions: Vec<String>) -> Result<TimMessage, Problem> {
         let Some(id) = self.id.map(|id| id.0).or_else(|| key.message_id()) else {
             let observed = "is missing; set it, or the header Idempotency-Key";
             return Err(Problem::invalid(&MISSING_FIELD, "id", observed));
@@ -110,7 +110,7 @@ impl NewMessage {
         }
         let references = References {
             reply_to: self.reply_to,
-            mentions: self.mentions.unwrap_or_default(),
+            mentions,
             attachment: self.attachment,
         };
         let extend = references.added_to(self.extend.unwrap_or_default())?;
@@ -134,34 +134,40 @@ impl NewMessage {
 /// content, and returns the stored message with status 200. An administrator needs no friendship between the
 /// accounts; a bot has an ordinary user's permissions.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages",
-    operation_id = "sendMessage", params(("account" = String, Path, description = "Account ID of the sender."), IdempotencyKey),
+    operation_id = "sendMessage", params(("account" = AccountRef, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewMessage, responses((status = 201, description = "The message was stored.", body = SentMessage),
         (status = 200, description = "An earlier request has stored a message with this `id`.", body = SentMessage), OrProblem))]
 pub(super) async fn send(
     Actor { caller, principal }: Actor,
     key: IdempotencyKey,
-    Body(mut given): Body<NewMessage>,
+    Body(given): Body<NewMessage>,
 ) -> Result<(StatusCode, Json<SentMessage>), Problem> {
     let service = Arc::clone(&caller.service);
     let concerned = Concerned::from(&principal.account);
-    let recipient = (given.peer.take(), given.room.take());
-    let mut message = given.content(&key)?;
-    let mut concerned = match recipient {
+    // Their names are read together, in one round trip.
+    let (peer, mentions) = join(
+        caller.optional_account("peer", given.peer.as_ref()),
+        caller.mentions("mentions", given.mentions.as_deref().unwrap_or_default()),
+    )
+    .await;
+    let peer = peer?;
+    let room = match &given.room {
+        Some(room) => Some(caller.room("room", room).await?),
+        None => None,
+    };
+    let mut message = given.content(&key, mentions?)?;
+    let mut concerned = match (peer, room) {
         (Some(peer), None) => {
-            let peer = operations::account("peer", &peer)?;
             message.ms_type = message_kind::DIRECT;
             message.to_tid = Some(Tid::of(peer.as_str()));
             concerned.account(peer.as_str())
         }
         (None, Some(room)) => {
-            let room = rooms::room_id(&service, "room", &room)?;
             message.ms_type = message_kind::ROOM;
             message.room_tid = Some(Tid::of(room.as_str()));
             concerned.room(room.as_str())
         }
         (Some(peer), Some(room)) => {
-            let peer = operations::account("peer", &peer)?;
-            let room = rooms::room_id(&service, "room", &room)?;
             message.ms_type = message_kind::DIRECT;
             message.to_tid = Some(Tid::of(peer.as_str()));
             message.room_tid = Some(Tid::of(room.as_str()));

@@ -3,7 +3,7 @@
 use super::OrProblem;
 use super::blocks::{Page, names};
 use super::body::{Params, Path};
-use crate::access::{Caller, Operate, Read};
+use crate::access::{AccountRef, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -86,13 +86,13 @@ fn shown((account, devices): (tim_core::id::AccountId, Devices)) -> Online {
 
 /// Returns an account's online status and sessions.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/sessions", tag = "sessions",
-    operation_id = "listSessions", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "listSessions", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's sessions on all nodes.", body = Sessions), OrProblem))]
 pub(super) async fn of_account(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<Sessions>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let work = operations::sessions(&caller.service, &account);
     let mut found = caller.read("look_up_account", work).await?;
     // Two gateways may have registered the same session.
@@ -123,13 +123,13 @@ pub(super) async fn of_account(
 /// Other data centres close theirs when the logout reaches them; the response does not count those.
 /// Clients are instructed not to reconnect automatically (ack 20). The account can still log in.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}/sessions", tag = "sessions",
-    operation_id = "endSessions", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "endSessions", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The number of sessions closed.", body = Ended), OrProblem))]
 pub(super) async fn end(
     caller: Caller<Operate>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<Ended>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let work = operations::log_out(Arc::clone(&caller.service), account.clone());
     let ended = caller.change("end_sessions", Some(&account), work).await?;
     Ok(Json(Ended {

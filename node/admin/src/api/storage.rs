@@ -2,8 +2,7 @@
 
 use super::OrProblem;
 use super::body::Path;
-use crate::access::{Caller, Read};
-use crate::operations;
+use crate::access::{AccountRef, Caller, Read};
 use crate::problem::Problem;
 use axum::Json;
 use serde::Serialize;
@@ -27,13 +26,13 @@ pub(super) struct AccountStorage {
 /// It reads all of the account's conversations, and waits up to 5 s for the result. A node reuses a result
 /// for 10 s.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/storage", tag = "accounts",
-    operation_id = "getAccountStorage", params(("account" = String, Path, description = "Account ID.")),
+    operation_id = "getAccountStorage", params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The account's usage and limit.", body = AccountStorage), OrProblem))]
 pub(super) async fn usage(
     caller: Caller<Read>,
-    Path(account): Path<String>,
+    Path(account): Path<AccountRef>,
 ) -> Result<Json<AccountStorage>, Problem> {
-    let account = operations::account("account", &account)?;
+    let account = caller.account("account", &account).await?;
     let service = &caller.service;
     let work = async {
         service.accounts.require(&account).await?;

@@ -4,8 +4,7 @@ use super::OrProblem;
 use super::body::{Integer, Params};
 use super::idempotency::IdempotencyKey;
 use super::send::References;
-use crate::access::{Actor, Concerned};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Actor, Admin, Caller, Concerned, RoomRef};
 use crate::problem::Problem;
 use axum::Json;
 use axum::body::{Body, BodyDataStream, Bytes};
@@ -16,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::id::Mid;
 use tim_node_runtime::random;
-use tim_node_service::Service;
 use tim_node_service::messenger::Chat;
 use tim_node_service::streamed::{Start, Writer};
 use tokio::sync::Semaphore;
@@ -36,9 +34,9 @@ static LINGERING: Semaphore = Semaphore::const_new(256);
 #[serde(rename_all = "camelCase")]
 pub(super) struct StreamTarget {
     /// The recipient's account ID. Exactly one of `peer` and `room` is required.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// Room ID.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// The message's `id`, a non-zero 64-bit integer. A repeat with the same ID and text is stored once.
     /// Default: an ID that derives from `Idempotency-Key`, or else a random one.
     id: Option<String>,
@@ -75,10 +73,10 @@ pub(super) struct StoredStream {
 }
 
 impl StreamTarget {
-    fn start(self, service: &Service, key: &IdempotencyKey) -> Result<Start, Problem> {
+    async fn start(self, caller: &Caller<Admin>, key: &IdempotencyKey) -> Result<Start, Problem> {
         let chat = match (self.peer, self.room) {
-            (Some(peer), None) => Chat::Peer(operations::account("peer", &peer)?),
-            (None, Some(room)) => Chat::Room(rooms::room_id(service, "room", &room)?),
+            (Some(peer), None) => Chat::Peer(caller.account("peer", &peer).await?),
+            (None, Some(room)) => Chat::Room(caller.room("room", &room).await?),
             _ => return Err(Problem::field("peer", "exactly one of peer and room is required")),
         };
         let id = match self.id.map(|id| id.parse::<i64>()) {
@@ -151,7 +149,7 @@ impl Drop for Upload {
 /// sent at once: 409 with `TIM-P180`.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/streamed-messages", tag = "messages",
     operation_id = "streamMessage",
-    params(("account" = String, Path, description = "Account ID of the author."), StreamTarget, IdempotencyKey),
+    params(("account" = AccountRef, Path, description = "Account ID of the author."), StreamTarget, IdempotencyKey),
     request_body(content = String, content_type = "text/plain", description = "The text in UTF-8."),
     responses((status = 200, description = "The complete message was stored.", body = StreamedMessage), OrProblem))]
 pub(super) async fn write(
@@ -166,13 +164,9 @@ pub(super) async fn write(
     } = actor?;
     let Params(target) = target?;
     let service = Arc::clone(&caller.service);
-    let start = target.start(&caller.service, &key?)?;
+    let start = target.start(&caller, &key?).await?;
     let id = start.id.to_string();
-    let concerned = Concerned::from(&principal.account);
-    let concerned = match &start.chat {
-        Chat::Peer(peer) => concerned.account(peer.as_str()),
-        Chat::Room(room) => concerned.room(room.as_str()),
-    };
+    let concerned = Concerned::from(&principal.account).chat(&start.chat);
     let work = async move {
         copy(
             upload,

@@ -2,8 +2,8 @@
 
 use super::OrProblem;
 use super::body::{Body, Params};
-use crate::access::{Admin, Caller, Concerned, Read};
-use crate::operations::{self, rooms};
+use crate::access::{AccountRef, Admin, Caller, Concerned, Read, RoomRef};
+use crate::operations::rooms;
 use crate::problem::Problem;
 use axum::Json;
 use futures::future::join;
@@ -42,11 +42,11 @@ pub(super) struct ExportQuery {
 #[into_params(parameter_in = Query)]
 pub(super) struct FileQuery {
     /// The record's `from`, if it has `to`.
-    account: Option<String>,
+    account: Option<AccountRef>,
     /// The record's `to`.
-    peer: Option<String>,
+    peer: Option<AccountRef>,
     /// The record's `room`, if it has no `to`. Write a name as `name:NAME`, and add the parameter `domain`.
-    room: Option<String>,
+    room: Option<RoomRef>,
     /// The record's `id`.
     number: u64,
     /// The first byte. Default: 0.
@@ -183,21 +183,18 @@ pub(super) async fn file(
     let service = Arc::clone(&caller.service);
     let (conversation, concerned) = match (&query.account, &query.peer, &query.room) {
         (Some(account), Some(peer), None) => {
-            let both = [
-                operations::account("account", account)?,
-                operations::account("peer", peer)?,
-            ];
+            let (account, peer) = caller.account_and_peer(account, peer).await?;
             // No administrator can read the conversation of two deleted accounts.
-            if service.accounts.require(&both[0]).await.is_err() {
-                service.accounts.require(&both[1]).await?;
+            if service.accounts.require(&account).await.is_err() {
+                service.accounts.require(&peer).await?;
             }
             (
-                placement::direct_conversation(&both[0], &both[1]),
-                Concerned::from(&both[..]),
+                placement::direct_conversation(&account, &peer),
+                Concerned::from(&account).account(peer.as_str()),
             )
         }
         (None, None, Some(room)) => {
-            let room = rooms::room_id(&service, "room", room)?;
+            let room = caller.room("room", room).await?;
             rooms::find(&service, &room).await?;
             (placement::room_conversation(&room), Concerned::from(&room))
         }

@@ -1,7 +1,7 @@
 //! An account's total of unread messages, for a badge or a reminder.
 
 use super::OrProblem;
-use crate::access::{Actor, Read};
+use crate::access::{AccountRef, Actor, Read};
 use crate::problem::Problem;
 use axum::Json;
 use serde::Serialize;
@@ -27,7 +27,7 @@ pub(super) struct UnreadTotal {
 ///
 /// It reads the whole conversation list, so its cost grows with the number of conversations.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/unread", tag = "conversations", operation_id = "countUnread",
-    params(("account" = String, Path, description = "Account ID.")),
+    params(("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 200, description = "The totals.", body = UnreadTotal), OrProblem))]
 pub(super) async fn total(Actor { caller, principal }: Actor<Read>) -> Result<Json<UnreadTotal>, Problem> {
     let work = count(&caller.service, &principal);

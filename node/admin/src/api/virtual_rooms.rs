@@ -3,7 +3,7 @@
 use super::OrProblem;
 use super::body::{Params, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
-use crate::access::{Caller, Concerned, Operate};
+use crate::access::{AccountRef, Caller, Concerned, Operate};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 #[into_params(parameter_in = Query)]
 pub(super) struct Owner {
     /// Account ID of the owner.
-    owner: String,
+    owner: AccountRef,
 }
 
 /// A virtual room.
@@ -37,7 +37,7 @@ pub(super) async fn create(
     caller: Caller<Operate>,
     Replayable(replay, given): Replayable<Owner>,
 ) -> Result<(StatusCode, Json<VirtualRoom>), Problem> {
-    let owner = operations::account("owner", &given.owner)?;
+    let owner = caller.account("owner", &given.owner).await?;
     let work = operations::create_virtual_room(Arc::clone(&caller.service), owner.clone());
     let work = replay.once(&caller.service, work);
     let made = caller.make("create_virtual_room", &owner, work, |concerned, room| {
@@ -56,7 +56,7 @@ pub(super) async fn remove(
     Path(room): Path<String>,
     Params(given): Params<Owner>,
 ) -> Result<StatusCode, Problem> {
-    let owner = operations::account("owner", &given.owner)?;
+    let owner = caller.account("owner", &given.owner).await?;
     let room = operations::virtual_room("room", &room)?;
     let concerned = Concerned::from(&room).account(owner.as_str());
     let work = operations::remove_virtual_room(Arc::clone(&caller.service), room, owner);

@@ -28,7 +28,8 @@ const AT_ONCE: usize = 64;
 /// Latest end of a block, in Unix seconds: the last second of the year 9999.
 const BLOCK_UNTIL_MAX: i64 = 253_402_300_799;
 
-/// Parses the account ID or checksummed address in a path or field.
+/// Parses an account ID or checksummed address. It confines nothing, so the REST API's handlers take an
+/// `AccountRef` instead.
 pub(super) fn account(field: &str, text: &str) -> Result<AccountId, Problem> {
     let text = tim_address::to_account(text).map_err(|error| Problem::field(field, &error.to_string()))?;
     AccountId::new(text.as_ref())
@@ -335,23 +336,8 @@ fn done(outcome: Outcome) -> Result<(), Problem> {
     }
 }
 
-/// Validates the recipients of a system message, and removes duplicates.
-pub(super) fn targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
-    if names.is_empty() || names.len() > TARGETS_MAX {
-        let observed = format!("{} accounts; valid: 1 to {TARGETS_MAX}", names.len());
-        return Err(Problem::field(field, &observed));
-    }
-    let mut accounts: Vec<AccountId> = names
-        .iter()
-        .map(|name| account(field, name))
-        .collect::<Result<_, _>>()?;
-    accounts.sort();
-    accounts.dedup();
-    Ok(accounts)
-}
-
-/// Like [`targets`], for the tim APIs, whose backends send lists of any length that may include invalid
-/// entries.
+/// Returns the distinct recipients of a system message in the tim APIs, whose backends send lists of any
+/// length that may include invalid entries.
 pub(super) fn any_targets(field: &str, names: &[String]) -> Result<Vec<AccountId>, Problem> {
     let accounts = accounts_among(names);
     if accounts.is_empty() {

@@ -26,7 +26,7 @@ pub(crate) enum List {
     Banned(RoomId),
 }
 
-/// Parses the room ID in a path or field.
+/// Parses a room ID. It confines nothing, so the REST API's handlers take a `RoomRef` instead.
 pub(crate) fn room_id(service: &Service, field: &str, text: &str) -> Result<RoomId, Problem> {
     tim::room(&service.runtime.ids, Some(text), field, Error::Invalid)
         .map_err(|_| Problem::field(field, "not a valid room ID for this cluster"))
@@ -193,13 +193,14 @@ pub(crate) async fn find(service: &Service, room: &RoomId) -> Result<Arc<Room>, 
 }
 
 /// Returns the account to act as in a room: `by`, or else the founder.
-pub(crate) async fn acting(service: &Service, room: &RoomId, by: Option<&str>) -> Result<Principal, Problem> {
+pub(crate) async fn acting(
+    service: &Service,
+    room: &RoomId,
+    by: Option<AccountId>,
+) -> Result<Principal, Problem> {
     service.accounts.users.refuse_room_changes()?;
     let founder = find(service, room).await?.founder.clone();
-    match by {
-        Some(by) => actor("by", by, None),
-        None => Ok(Principal::administered(founder, None)),
-    }
+    Ok(Principal::administered(by.unwrap_or(founder), None))
 }
 
 /// Returns a list as the account itself would receive it.

@@ -1,9 +1,8 @@
-//! The OpenAPI document: defects that break client generators, and names that need a rule for tenants.
+//! The OpenAPI document: defects that break client generators.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
-use tim_node_admin::internals::{ACCOUNTS, DOMAIN, ROOMS};
-use tim_node_admin::{Route, Tenants, api_document, routes};
+use tim_node_admin::api_document;
 
 fn described() -> Value {
     serde_json::from_str(&api_document()).unwrap()
@@ -67,47 +66,6 @@ fn no_field_has_two_types() {
             let parts = schema["allOf"].as_array().into_iter().flatten();
             let types = BTreeSet::from_iter(parts.filter_map(|part| part["type"].as_str()));
             assert!(types.len() < 2, "{name}.{field}: {types:?}");
-        }
-    }
-}
-
-/// The names that the extractors need not check. The handler filters `accounts`, the service checks `members`
-/// and the `token` of a link, and `mentions` reach only the readers of a message.
-const UNCHECKED: &str = "accounts address after announcement area attachment birthday bot clearedNumber closed cover \
-    cursor data dataType device extend gender hiddenNumber historyHidden id kind label limit \
-    mediaType mentions messages muted name newest nickname number operation password photos picture \
-    pinned private provider readNumber removeMembers replyTo search seconds show size temporary text token topic \
-    displayName note outcome report state confirm dryRun offset trimStart identity issuer subject claim \
-    untilUnixMillis untilUnixSeconds url uses version webhookUrl handle nameLocked deactivated \
-    members names Idempotency-Key";
-
-#[test]
-fn every_name_in_a_route_for_tenants_has_a_rule() {
-    let document = described();
-    for Route {
-        method, path, scope, ..
-    } in routes()
-    {
-        if scope.tenants != Tenants::NoTenants {
-            let operation = &document["paths"][&path][method.as_str().to_lowercase()];
-            assert!(operation.is_object(), "{method} {path}");
-            let params = operation["parameters"].as_array().into_iter().flatten();
-            let mut names: Vec<&str> = params.map(|param| param["name"].as_str().unwrap()).collect();
-            let body = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
-            if let Some(schema) = body.and_then(|reference| document.pointer(&reference[1..])) {
-                names.extend(
-                    schema["properties"]
-                        .as_object()
-                        .unwrap()
-                        .keys()
-                        .map(String::as_str),
-                );
-            }
-            for name in names {
-                let is_checked = name == DOMAIN || ACCOUNTS.contains(&name) || ROOMS.contains(&name);
-                let is_known = is_checked || UNCHECKED.split(' ').any(|unchecked| unchecked == name);
-                assert!(is_known, "{method} {path}: {name}");
-            }
         }
     }
 }
