@@ -6,6 +6,7 @@ pub use crate::access::file::known;
 pub use crate::access::{Credentials, Token, is_random};
 pub use crate::api::body::{Integer, params, read};
 pub use crate::api::idempotency::record::{Attempt, Claim, KEPT_MS, LEASE_MS};
+pub use crate::api::identifiers::ids_in_response;
 pub use crate::api::import::{ImportedId, id_text};
 pub use crate::api::messages::SystemMessage;
 pub use crate::api::tenants::{position, token};

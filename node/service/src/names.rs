@@ -20,24 +20,10 @@ pub const NAME_BYTES_MAX: usize = 256;
 /// The fields that map an object's IDs to names.
 pub const ACCOUNT_NAMES: &str = "accountNames";
 pub const ROOM_NAMES: &str = "roomNames";
-/// The fields of responses and events that hold one ID or a list of them.
-pub const ACCOUNT_FIELDS: &[&str] = &[
-    "account",
-    "accounts",
-    "added",
-    "by",
-    "contested",
-    "founder",
-    "from",
-    "invitedBy",
-    "lost",
-    "managers",
-    "peer",
-    "removed",
-    "reporter",
-    "to",
-];
-pub const ROOM_FIELDS: &[&str] = &["room", "rooms"];
+/// The fields of webhook events and send hook messages that hold an ID. Unlike the admin API's responses,
+/// they have no schema that says so.
+const EVENT_ACCOUNT_FIELDS: &[&str] = &["account", "by", "from", "reporter", "to"];
+const EVENT_ROOM_FIELD: &str = "room";
 /// The fields whose content users choose.
 const OPAQUE_FIELDS: &[&str] = &["content", "extend"];
 /// Rows per read. Each may hold a profile of 64 KiB.
@@ -64,25 +50,27 @@ pub(crate) fn are_included(runtime: &Runtime, tenant: Option<&Tenant>) -> bool {
     config.webhooks.include_names || own.is_some_and(|own| own.include_names)
 }
 
-/// The IDs in a JSON value.
+/// The IDs in a JSON object.
 #[derive(Debug, Default)]
-struct Ids {
-    accounts: BTreeSet<AccountId>,
-    rooms: BTreeSet<RoomId>,
+pub struct Ids {
+    pub accounts: BTreeSet<AccountId>,
+    pub rooms: BTreeSet<RoomId>,
 }
 
 impl Ids {
+    fn of_event(event: &Value) -> Self {
+        let mut ids = Self::default();
+        ids.collect("", event);
+        ids
+    }
+
     fn collect(&mut self, field: &str, value: &Value) {
         match value {
-            Value::String(id) if ACCOUNT_FIELDS.contains(&field) => {
+            Value::String(id) if EVENT_ACCOUNT_FIELDS.contains(&field) => {
                 self.accounts.extend(AccountId::new(id).ok())
             }
-            Value::String(id) if ROOM_FIELDS.contains(&field) => self.rooms.extend(RoomId::new(id).ok()),
+            Value::String(id) if field == EVENT_ROOM_FIELD => self.rooms.extend(RoomId::new(id).ok()),
             Value::Array(items) => items.iter().for_each(|item| self.collect(field, item)),
-            Value::Object(by_account) if field == "reactions" => {
-                let accounts = by_account.keys().filter_map(|id| AccountId::new(id).ok());
-                self.accounts.extend(accounts);
-            }
             Value::Object(members) if !OPAQUE_FIELDS.contains(&field) => {
                 members
                     .iter()
@@ -93,22 +81,30 @@ impl Ids {
     }
 }
 
-/// Adds the names of the declared accounts and rooms that each object refers to. With a `tenant`, other
+/// [`add_names_of`] for webhook events and send hook messages.
+#[crate::boxed]
+pub(crate) async fn add_names(
+    runtime: &Runtime,
+    events: &mut [Value],
+    tenant: Option<&Tenant>,
+) -> Result<(), Report> {
+    let ids: Vec<Ids> = events.iter().map(Ids::of_event).collect();
+    add_names_of(runtime, events, &ids, tenant).await
+}
+
+/// Adds to each object the names of the declared accounts and rooms among its IDs. With a `tenant`, other
 /// tenants' names are left out.
 #[crate::boxed]
-pub async fn add_names(
+pub async fn add_names_of(
     runtime: &Runtime,
     objects: &mut [Value],
+    of_objects: &[Ids],
     tenant: Option<&Tenant>,
 ) -> Result<(), Report> {
     let mut all = Ids::default();
-    let mut of_objects = Vec::with_capacity(objects.len());
-    for object in objects.iter() {
-        let mut ids = Ids::default();
-        ids.collect("", object);
+    for ids in of_objects {
         all.accounts.extend(ids.accounts.iter().cloned());
         all.rooms.extend(ids.rooms.iter().cloned());
-        of_objects.push(ids);
     }
     let accounts = account_names(runtime, all.accounts.into_iter().collect(), tenant).await?;
     let rooms = room_names(runtime, all.rooms.into_iter().collect(), tenant).await?;
@@ -182,19 +178,16 @@ mod tests {
 
     #[test]
     fn ids_are_found_at_any_depth_but_not_in_what_users_write() {
-        let mut ids = Ids::default();
         let message = json!({
             "from": "a",
+            "to": "b",
             "room": "r",
             "text": "x",
-            "reactions": {"b": "x"},
             "extend": {"account": "x"},
             "content": {"to": "x"},
         });
-        ids.collect(
-            "",
-            &json!({"messages": [message], "accounts": ["c", {"account": "d"}]}),
-        );
+        let event = json!({"message": message, "by": "c", "offlineRecipients": [{"account": "d"}]});
+        let ids = Ids::of_event(&event);
         let accounts: Vec<&str> = ids.accounts.iter().map(AccountId::as_str).collect();
         assert_eq!(accounts, ["a", "b", "c", "d"]);
         assert_eq!(ids.rooms, [RoomId::new("r").unwrap()].into());

@@ -8,6 +8,7 @@ pub(crate) mod console;
 pub(crate) mod file;
 pub(crate) mod names;
 mod observed;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod references;
 mod scope;
 mod state;

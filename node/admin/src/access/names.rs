@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
 use tim_node_service::Service;
-use tim_node_service::names::{self, NAME_BYTES_MAX, PREFIX};
+use tim_node_service::names::{self, Ids, NAME_BYTES_MAX, PREFIX};
 use tim_store::AccountRow;
 
 /// The query parameter that requests names in the response to a request that has none.
@@ -196,9 +196,14 @@ impl Names {
 }
 
 impl NamesWanted {
-    /// Adds the names to a successful JSON response, if its request has asked for them.
+    /// Adds the names to a successful JSON response, if its request has asked for them. `find_ids` returns
+    /// the IDs in its body.
     #[crate::boxed]
-    pub(crate) async fn complete(self, response: Response) -> Response {
+    pub(crate) async fn complete(
+        self,
+        response: Response,
+        find_ids: &(dyn Fn(&Value) -> Ids + Sync),
+    ) -> Response {
         let json = HeaderValue::from_static("application/json");
         let is_json = response.headers().get(header::CONTENT_TYPE) == Some(&json);
         let Some((service, tenant)) = self.0.get().filter(|_| is_json) else {
@@ -210,8 +215,10 @@ impl NamesWanted {
         let Ok(value) = serde_json::from_slice::<Value>(&bytes) else {
             return Response::from_parts(parts, Body::from(bytes));
         };
+        let ids = [find_ids(&value)];
         let mut objects = [value];
-        if let Err(report) = names::add_names(&service.runtime, &mut objects, tenant.as_ref()).await {
+        let added = names::add_names_of(&service.runtime, &mut objects, &ids, tenant.as_ref());
+        if let Err(report) = added.await {
             return Problem::database(report).into_response();
         }
         parts.headers.remove(header::CONTENT_LENGTH);

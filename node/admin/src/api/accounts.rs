@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Params, Path};
 use super::idempotency::{IdempotencyKey, Replay};
+use super::identifiers::AccountIdentifier;
 use super::lists::{self, AccountPage, NameOrPage};
 use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Operate, Read};
 use crate::operations;
@@ -47,7 +48,7 @@ pub(super) struct Named {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Account {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
 }
 
 /// One account if the request has a name, and otherwise a page.
@@ -194,7 +195,7 @@ pub(super) async fn register(
         }
     };
     let account = caller.change("register_account", id.as_ref(), work).await?;
-    let account = account.as_str().to_owned();
+    let account = AccountIdentifier::from(&account);
     Ok((StatusCode::CREATED, Json(Account { account })))
 }
 
@@ -216,7 +217,7 @@ pub(super) async fn find(
         .await?;
     // An account without a bound name matches a name of any domain.
     let found = caller.visible(vec![found.id]).await?.pop();
-    let account = found.ok_or_else(Problem::no_such_account)?.as_str().to_owned();
+    let account = AccountIdentifier::from(&found.ok_or_else(Problem::no_such_account)?);
     Ok(Json(AccountOrPage::Account(Account { account })))
 }
 

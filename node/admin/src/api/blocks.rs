@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
+use super::identifiers::AccountIdentifier;
 use crate::access::{AccountRef, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
@@ -42,7 +43,7 @@ pub(super) struct Page {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Block {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// Expiry time, in Unix milliseconds.
     until_unix_millis: i64,
 }
@@ -143,7 +144,7 @@ pub(super) async fn list(caller: Caller<Read>, Params(page): Params<Page>) -> Re
     let blocks = visible
         .iter()
         .map(|account| Block {
-            account: account.as_str().to_owned(),
+            account: account.into(),
             until_unix_millis: ends[account],
         })
         .collect();

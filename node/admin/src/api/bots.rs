@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
+use super::identifiers::AccountIdentifier;
 use crate::access::{AccountRef, Admin, Caller};
 use crate::operations;
 use crate::problem::Problem;
@@ -37,7 +38,7 @@ pub(super) struct NewBot {
 #[serde(rename_all = "camelCase")]
 pub(super) struct CreatedBot {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// The credential of the device `bot`: a bearer token for this API, and a login token for the SDKs.
     token: String,
     /// When it expires, in Unix milliseconds.
@@ -119,7 +120,7 @@ pub(super) async fn create(
             None => None,
         };
         Ok(CreatedBot {
-            account: account.as_str().to_owned(),
+            account: AccountIdentifier::from(&account),
             token: issued.token,
             expires_unix_millis: issued.expires_ms,
             webhook_secret,

@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::Params;
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{Admin, Caller, Concerned};
 use crate::problem::Problem;
 use axum::Json;
@@ -9,6 +10,7 @@ use axum::body::{Body, Bytes};
 use axum::http::StatusCode;
 use futures::stream::{self, StreamExt as _};
 use serde::Deserialize;
+use serde_json::Value;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, administration as causes};
@@ -58,6 +60,30 @@ impl BatchOptions {
 #[derive(Deserialize, ToSchema)]
 pub(super) struct FileOptions {
     size: u64,
+}
+
+/// Gives the IDs in the import's responses their types in the OpenAPI document. The responses are defined in
+/// `tim-import-format`, which cannot depend on this crate.
+pub(super) fn mark_identifiers(document: &mut Value) {
+    for (field, name) in [
+        (
+            "ImportLookupResult/properties/accounts/items",
+            AccountIdentifier::name(),
+        ),
+        (
+            "ImportLookupResult/properties/rooms/items",
+            RoomIdentifier::name(),
+        ),
+        ("ImportStorage/properties/account", AccountIdentifier::name()),
+    ] {
+        if let Some(Value::Object(schema)) = document.pointer_mut(&format!("/components/schemas/{field}")) {
+            schema.remove("type");
+            schema.insert(
+                "$ref".to_owned(),
+                Value::from(format!("#/components/schemas/{name}")),
+            );
+        }
+    }
 }
 
 /// Imports, validates or compares a batch of records.

@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Integer, Params, Path};
 use super::history::{Message, shown};
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{AccountRef, Actor, Admin, Caller, Concerned, Operate, Read, RoomRef};
 use crate::problem::Problem;
 use axum::Json;
@@ -49,10 +50,10 @@ pub(super) struct Conversation {
     key: String,
     /// Direct conversations: ID of the other account.
     #[serde(skip_serializing_if = "Option::is_none")]
-    peer: Option<String>,
+    peer: Option<AccountIdentifier>,
     /// Rooms: the room ID.
     #[serde(skip_serializing_if = "Option::is_none")]
-    room: Option<String>,
+    room: Option<RoomIdentifier>,
     /// Time of the latest activity, in Unix milliseconds.
     unix_millis: i64,
     /// The newest message as edited, or the open friend request. It has at most 256 bytes of text and no
@@ -107,7 +108,7 @@ pub(super) struct Conversation {
     invited: Option<bool>,
     /// Rooms: ID of the account that has invited it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    invited_by: Option<String>,
+    invited_by: Option<AccountIdentifier>,
 }
 
 impl From<TimConversation> for Conversation {
@@ -118,8 +119,8 @@ impl From<TimConversation> for Conversation {
         });
         Self {
             key: item.key,
-            peer: item.peer,
-            room: item.room,
+            peer: item.peer.map(AccountIdentifier::from),
+            room: item.room.map(RoomIdentifier::from),
             unix_millis: item.timestamp / NANOS_PER_MILLI,
             preview: preview.map(shown),
             unread: item.unread,
@@ -138,7 +139,7 @@ impl From<TimConversation> for Conversation {
             muted_until_unix_millis: item.muted_until.map(|nanos| nanos / NANOS_PER_MILLI),
             announcement: item.announcement,
             invited: item.invited,
-            invited_by: item.invited_by,
+            invited_by: item.invited_by.map(AccountIdentifier::from),
         }
     }
 }
@@ -195,10 +196,10 @@ pub(super) struct SearchResults {
 pub(super) struct SearchResult {
     /// Direct conversations: ID of the other account.
     #[serde(skip_serializing_if = "Option::is_none")]
-    peer: Option<String>,
+    peer: Option<AccountIdentifier>,
     /// Rooms: the room ID.
     #[serde(skip_serializing_if = "Option::is_none")]
-    room: Option<String>,
+    room: Option<RoomIdentifier>,
     #[serde(flatten)]
     message: Message,
 }
@@ -228,7 +229,7 @@ pub(super) struct Receipts {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Receipt {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// Number of the newest message that it has read.
     read_number: i64,
 }
@@ -317,8 +318,8 @@ pub(super) async fn search(
     };
     let page = caller.change("search_messages", concerned, work).await?;
     let result = |mut item: TimHistoryItem| SearchResult {
-        peer: item.peer.take(),
-        room: item.room.take(),
+        peer: item.peer.take().map(AccountIdentifier::from),
+        room: item.room.take().map(RoomIdentifier::from),
         message: shown(item),
     };
     Ok(Json(SearchResults {
@@ -420,7 +421,7 @@ async fn list_receipts(
     };
     let page = caller.read("list_receipts", work).await?;
     let receipts = page.receipts.into_iter().flatten().map(|receipt| Receipt {
-        account: receipt.account,
+        account: receipt.account.into(),
         read_number: receipt.mid,
     });
     Ok(Json(Receipts {

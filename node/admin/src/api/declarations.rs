@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::accounts::Profile;
 use super::body::{self, Body, Params, Path};
+use super::identifiers::{AccountIdentifier, RoomIdentifier, identifiers};
 use crate::access::{AccountRef, Admin, Caller, Concerned, names};
 use crate::problem::Problem;
 use axum::Json;
@@ -12,7 +13,6 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::{Declaration, RoomProfile};
-use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_node_service::names::Change;
 use utoipa::{IntoParams, ToSchema};
@@ -41,7 +41,7 @@ pub(super) enum DeclarationResult {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct DeclaredAccount {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// The name from the path.
     name: String,
     result: DeclarationResult,
@@ -102,14 +102,14 @@ pub(super) struct RoomDeclaration {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct DeclaredRoom {
     /// Room ID.
-    room: String,
+    room: RoomIdentifier,
     /// The name from the path.
     name: String,
     result: DeclarationResult,
     /// IDs of the members that this request has added.
-    added: Vec<String>,
+    added: Vec<AccountIdentifier>,
     /// IDs of the members that this request has removed.
-    removed: Vec<String>,
+    removed: Vec<AccountIdentifier>,
 }
 
 fn outcome(change: Change) -> (StatusCode, DeclarationResult) {
@@ -146,7 +146,7 @@ pub(super) async fn account(
     };
     let (id, change) = caller.change("declare_account", &id, work).await?;
     let (status, result) = outcome(change);
-    let account = id.to_string();
+    let account = AccountIdentifier::from(&id);
     Ok((
         status,
         Json(DeclaredAccount {
@@ -251,13 +251,12 @@ pub(super) async fn room(
     });
     let declared = declared.await?;
     let (status, result) = outcome(declared.change);
-    let texts = |ids: &[AccountId]| ids.iter().map(AccountId::to_string).collect();
     let room = DeclaredRoom {
-        room: declared.id.to_string(),
+        room: RoomIdentifier::from(&declared.id),
         name,
         result,
-        added: texts(&declared.members.admit),
-        removed: texts(&declared.members.dismiss),
+        added: identifiers(&declared.members.admit),
+        removed: identifiers(&declared.members.dismiss),
     };
     Ok((status, Json(room)))
 }

@@ -1,6 +1,7 @@
 //! Deleted accounts.
 
 use super::body::{Params, Path};
+use super::identifiers::AccountIdentifier;
 use super::{OrProblem, blocks};
 use crate::access::{AccountRef, Admin, Caller, Read};
 use crate::problem::Problem;
@@ -58,7 +59,7 @@ pub(super) struct How {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Deletion {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// Start time, in Unix milliseconds.
     begun_unix_millis: i64,
     /// How the account's sent messages are handled.
@@ -85,7 +86,7 @@ pub(super) struct Deletions {
 impl From<Task> for Deletion {
     fn from(task: Task) -> Self {
         Self {
-            account: task.account.as_str().to_owned(),
+            account: AccountIdentifier::from(&task.account),
             begun_unix_millis: task.begun_ms,
             messages: task.sent.into(),
         }

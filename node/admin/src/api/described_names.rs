@@ -1,22 +1,32 @@
-//! Adds to the OpenAPI document what the extractors and routes add to every handler: names in requests, and
-//! names in responses.
+//! Adds to the OpenAPI document what no handler declares: the parameter `domain` where a request has a
+//! reference, and the names where a response has an identifier.
 
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
+use super::schema_paths::{entries, items, paths_to, pointer_of};
 use crate::access::names::WANTS_NAMES;
 use crate::access::tenant::DOMAIN;
+use crate::access::{AccountRef, RoomRef};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use tim_node_service::names::{ACCOUNT_FIELDS, ACCOUNT_NAMES, ROOM_FIELDS, ROOM_NAMES};
-
-/// The operations whose paths hold no account or room, despite the names of their parameters.
-const WITHOUT_IDS: &[&str] = &["removeVirtualRoom"];
+use tim_node_service::names::{ACCOUNT_NAMES, ROOM_NAMES};
+use utoipa::ToSchema;
 
 pub(super) fn describe(document: &mut Value) {
     let original = document.clone();
     let mut responses = BTreeSet::new();
     let paths = document["paths"].as_object_mut().into_iter().flatten();
     for (_, operation) in paths.flat_map(|(_, item)| item.as_object_mut().into_iter().flatten()) {
+        if takes_names(&original, operation) {
+            let description =
+                "The domain of the names. Default: the token's tenant, or else the default domain.";
+            add_parameter(operation, DOMAIN, "string", description);
+        }
         let own = responses_with_ids(&original, operation);
-        describe_operation(operation, !own.is_empty());
+        if !own.is_empty() {
+            let description =
+                "Adds `accountNames` and `roomNames` to the response, as a name in the request does.";
+            add_parameter(operation, WANTS_NAMES, "boolean", description);
+        }
         responses.extend(own);
     }
     for pointer in responses {
@@ -33,77 +43,43 @@ pub(super) fn describe(document: &mut Value) {
     }
 }
 
-fn describe_operation(operation: &mut Value, returns_ids: bool) {
+/// Adds an optional query parameter, unless the handler declares it.
+fn add_parameter(operation: &mut Value, name: &str, kind: &str, description: &str) {
     let mut parameters = operation["parameters"].as_array().cloned().unwrap_or_default();
-    let has_ids = !WITHOUT_IDS.iter().any(|id| operation["operationId"] == *id);
-    let mut takes_names = false;
-    for parameter in parameters.iter_mut().filter(|one| has_ids && one["in"] == "path") {
-        let example = match parameter["name"].as_str() {
-            Some("account") => "name:alice",
-            Some("peer") => "name:bob",
-            Some("room") => "name:order-1001",
-            _ => continue,
-        };
-        takes_names = true;
-        if parameter.get("example").is_none() {
-            let description = parameter["description"].as_str().unwrap_or_default();
-            parameter["description"] = json!(format!("{description} `name:NAME` also works."));
-            parameter["example"] = json!(example);
-        }
+    if parameters.iter().all(|declared| declared["name"] != name) {
+        parameters.push(json!({"name": name, "in": "query", "description": description, "required": false, "schema": {"type": kind}}));
     }
-    let query = |name: &str, kind: &str, description: &str| json!({"name": name, "in": "query", "description": description, "required": false, "schema": {"type": kind}});
-    if takes_names && parameters.iter().all(|one| one["name"] != DOMAIN) {
-        let description = "The domain of the names. Default: the token's tenant, or else the default domain.";
-        parameters.push(query(DOMAIN, "string", description));
-    }
-    if returns_ids {
-        let description =
-            "Adds `accountNames` and `roomNames` to the response, as a name in the request does.";
-        parameters.push(query(WANTS_NAMES, "boolean", description));
-    }
-    if !parameters.is_empty() {
-        operation["parameters"] = Value::Array(parameters);
-    }
+    operation["parameters"] = Value::Array(parameters);
+}
+
+fn uses<T: ToSchema>(document: &Value, schema: &Value) -> bool {
+    !paths_to::<T>(document, schema).is_empty()
+}
+
+fn takes_names(document: &Value, operation: &Value) -> bool {
+    let body = &operation["requestBody"]["content"]["application/json"]["schema"];
+    let parameters = items(&operation["parameters"]).map(|parameter| &parameter["schema"]);
+    parameters
+        .chain([body])
+        .any(|schema| uses::<AccountRef>(document, schema) || uses::<RoomRef>(document, schema))
 }
 
 /// Returns the pointers to the schemas of an operation's JSON responses that can hold an ID.
 fn responses_with_ids(document: &Value, operation: &Value) -> Vec<String> {
     let mut pointers = Vec::new();
-    for (_, response) in operation["responses"].as_object().into_iter().flatten() {
+    for (_, response) in entries(&operation["responses"]) {
         let Some(pointer) = pointer_of(&response["content"]["application/json"]["schema"]) else {
             continue;
         };
-        let variants = document
-            .pointer(&format!("{pointer}/oneOf"))
-            .and_then(Value::as_array);
-        match variants {
-            Some(variants) => pointers.extend(variants.iter().filter_map(pointer_of)),
-            None => pointers.push(pointer),
+        match document.pointer(&format!("{pointer}/oneOf")) {
+            Some(variants) => pointers.extend(items(variants).filter_map(pointer_of).map(str::to_owned)),
+            None => pointers.push(pointer.to_owned()),
         }
     }
     pointers.retain(|pointer| {
-        document
-            .pointer(pointer)
-            .is_some_and(|schema| holds_id(document, "", schema))
+        document.pointer(pointer).is_some_and(|schema| {
+            uses::<AccountIdentifier>(document, schema) || uses::<RoomIdentifier>(document, schema)
+        })
     });
     pointers
-}
-
-fn pointer_of(schema: &Value) -> Option<String> {
-    Some(schema["$ref"].as_str()?.strip_prefix('#')?.to_owned())
-}
-
-/// Returns whether the schema of a field can hold an ID. No schema is recursive.
-fn holds_id(document: &Value, field: &str, schema: &Value) -> bool {
-    if let Some(target) = pointer_of(schema).and_then(|pointer| document.pointer(&pointer)) {
-        return holds_id(document, field, target);
-    }
-    let is_text = schema["type"] == "string" || schema["type"][0] == "string";
-    let mut properties = schema["properties"].as_object().into_iter().flatten();
-    let variants = schema["oneOf"].as_array().into_iter().flatten();
-    (is_text && (ACCOUNT_FIELDS.contains(&field) || ROOM_FIELDS.contains(&field)))
-        || properties.any(|(field, schema)| holds_id(document, field, schema))
-        || variants
-            .chain(schema.get("items"))
-            .any(|schema| holds_id(document, field, schema))
 }

@@ -1,6 +1,7 @@
 //! The space that other clusters use.
 
 use super::OrProblem;
+use super::identifiers::AccountIdentifier;
 use crate::access::{Caller, Read};
 use crate::problem::Problem;
 use axum::Json;
@@ -15,7 +16,7 @@ pub(super) struct RemoteConsumer {
     cluster: String,
     /// The address for which the cluster signed the events.
     #[serde(skip_serializing_if = "Option::is_none")]
-    account: Option<String>,
+    account: Option<AccountIdentifier>,
     /// The ID of the conversation whose events the cluster relayed, or whose participants it named.
     #[serde(skip_serializing_if = "Option::is_none")]
     conversation: Option<String>,
@@ -46,7 +47,7 @@ pub(super) struct RemoteStorage {
 fn consumers(all: Vec<Consumer>) -> Vec<RemoteConsumer> {
     let convert = |one: Consumer| RemoteConsumer {
         cluster: one.cluster,
-        account: one.account,
+        account: one.account.map(AccountIdentifier::from),
         conversation: one.conversation,
         bytes: one.bytes,
     };

@@ -3,6 +3,7 @@
 
 use super::OrProblem;
 use super::body::{Params, Path};
+use super::identifiers::AccountIdentifier;
 use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Concerned, RoomRef};
 use crate::operations::rooms;
 use crate::problem::Problem;
@@ -45,7 +46,7 @@ pub(super) struct Message {
     number: i64,
     /// Account ID of the sender.
     #[serde(skip_serializing_if = "Option::is_none")]
-    from: Option<String>,
+    from: Option<AccountIdentifier>,
     /// Set if the sender is a bot account.
     #[serde(skip_serializing_if = "Option::is_none")]
     bot: Option<bool>,
@@ -70,7 +71,7 @@ pub(super) struct Message {
     edited_unix_millis: Option<i64>,
     /// Reactions by account ID. Omitted if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    reactions: Option<BTreeMap<String, String>>,
+    reactions: Option<BTreeMap<AccountIdentifier, String>>,
 }
 
 /// A page of message history.
@@ -121,13 +122,13 @@ pub(super) fn shown(item: TimHistoryItem) -> Message {
     let reactions = item.reactions.into_iter().flatten();
     let reactions: BTreeMap<_, _> = reactions
         .filter(|reaction| !reaction.text.is_empty())
-        .map(|reaction| (reaction.account, reaction.text))
+        .map(|reaction| (AccountIdentifier::from(reaction.account), reaction.text))
         .collect();
     let base64 = |bytes: bytes::Bytes| base64::engine::general_purpose::STANDARD.encode(bytes);
     Message {
         number: message.mid.unwrap_or_default(),
         bot: message.is_from_bot().then_some(true),
-        from: message.from_tid.map(|tid| tid.node),
+        from: message.from_tid.map(|tid| tid.node.into()),
         unix_millis: message.timestamp.unwrap_or_default() / 1_000_000,
         operation: message.od_type,
         text: message.data_string,

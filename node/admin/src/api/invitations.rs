@@ -4,6 +4,7 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
+use super::identifiers::RoomIdentifier;
 use super::rooms::{Accounts, accounts};
 use crate::access::{AccountRef, Actor, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms;
@@ -47,7 +48,7 @@ pub(super) struct LinkToken {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct JoinedRoom {
     /// Room ID.
-    room: String,
+    room: RoomIdentifier,
 }
 
 /// Lists the accounts that have an open invitation to a room.
@@ -167,5 +168,7 @@ pub(super) async fn join_by_link(
     let joined = caller.make("join_by_link", concerned, work, |concerned, room: &String| {
         concerned.room(room)
     });
-    Ok(Json(JoinedRoom { room: joined.await? }))
+    Ok(Json(JoinedRoom {
+        room: joined.await?.into(),
+    }))
 }

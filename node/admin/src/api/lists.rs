@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::Params;
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use super::tenants::{position, token};
 use crate::access::{Caller, Read};
 use crate::problem::Problem;
@@ -57,7 +58,7 @@ pub(super) struct NameOrPage {
 #[serde(rename_all = "camelCase")]
 pub(super) struct AccountItem {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// Its tenant; empty for the default one.
     domain: String,
     /// The profile's nickname, or else its name.
@@ -86,7 +87,7 @@ pub(super) struct AccountItem {
 #[serde(rename_all = "camelCase")]
 pub(super) struct RoomItem {
     /// Room ID.
-    room: String,
+    room: RoomIdentifier,
     /// Its founder's tenant.
     #[serde(skip_serializing_if = "Option::is_none")]
     domain: Option<String>,
@@ -95,7 +96,7 @@ pub(super) struct RoomItem {
     topic: Option<String>,
     /// Account ID of the founder. A mirror of an external member list has none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    founder: Option<String>,
+    founder: Option<AccountIdentifier>,
     /// Whether joining needs approval.
     private: bool,
     /// Whether it is closed to new messages and members.
@@ -200,7 +201,7 @@ impl From<ListedAccount> for AccountItem {
         Self {
             handle: attested.handle,
             deactivated: attested.is_deactivated.then_some(true),
-            account: listed.account.id.to_string(),
+            account: AccountIdentifier::from(&listed.account.id),
             domain: listed.account.domain.unwrap_or_default(),
             bot: profile.is_bot(),
             unlisted: is_unlisted(&listed.account.profile).then_some(true),
@@ -214,10 +215,10 @@ impl From<ListedAccount> for AccountItem {
 impl RoomItem {
     fn new(room: &Room, tenant: Option<&Tenant>) -> Self {
         Self {
-            room: room.id.to_string(),
+            room: RoomIdentifier::from(&room.id),
             domain: tenant.map(|tenant| tenant.as_str().to_owned()),
             topic: room.profile.topic.clone(),
-            founder: room.founder().map(ToString::to_string),
+            founder: room.founder().map(AccountIdentifier::from),
             private: room.private,
             closed: room.settings.closed,
             members: room.members,

@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::idempotency::IdempotencyKey;
+use super::identifiers::AccountIdentifier;
 use crate::access::{AccountRef, Admin, Caller, Concerned, Operate};
 use crate::operations::{self, TARGETS_MAX};
 use crate::problem::Problem;
@@ -52,7 +53,7 @@ pub(super) struct ToldAccounts {
 #[derive(Serialize, ToSchema)]
 pub(super) struct Untold {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// Error code. Run `tim explain CODE` for details.
     code: String,
     /// Error message.
@@ -93,7 +94,7 @@ impl SystemMessage {
 }
 
 impl Untold {
-    fn new(account: String, problem: &Problem) -> Self {
+    fn new(account: AccountIdentifier, problem: &Problem) -> Self {
         let (code, detail) = problem.told();
         Self {
             account,
@@ -132,10 +133,10 @@ pub(super) async fn tell(
     let told = count - failed.len();
     let mut untold = Vec::new();
     for (account, problem) in failed {
-        untold.push(Untold::new(account.to_string(), &problem));
+        untold.push(Untold::new(AccountIdentifier::from(&account), &problem));
     }
     for account in recipients.missing {
-        untold.push(Untold::new(account, &Problem::no_such_account()));
+        untold.push(Untold::new(account.into(), &Problem::no_such_account()));
     }
     Ok(Json(ToldAccounts { told, untold }))
 }

@@ -33,6 +33,8 @@ mod history;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 pub(crate) mod idempotency;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+pub(crate) mod identifiers;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod identities;
 pub(crate) mod import;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
@@ -61,6 +63,7 @@ mod rooms;
 mod rosters;
 mod route;
 mod routes;
+mod schema_paths;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod send;
 mod sessions;
@@ -159,14 +162,19 @@ impl IntoResponses for OrProblem {
 
 /// Returns the OpenAPI document, as it is served and committed.
 pub fn document() -> String {
+    format!("{:#}\n", specification())
+}
+
+fn specification() -> serde_json::Value {
     let mut api = Api::openapi().merge_from(routes::Paths::openapi());
     for route in routes() {
         route.describe_access(&mut api.paths);
     }
     // Serialising plain data cannot fail.
     let mut document = serde_json::to_value(api).unwrap_or_default();
+    bulk_import::mark_identifiers(&mut document);
     described_names::describe(&mut document);
-    format!("{document:#}\n")
+    document
 }
 
 /// The routes below `/api/v1`.

@@ -3,6 +3,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{AccountRef, Caller, Concerned, Operate};
 use crate::problem::Problem;
 use axum::Json;
@@ -68,15 +69,15 @@ pub(super) struct Report {
     /// The reporter's domain.
     domain: String,
     /// The account that reported.
-    reporter: String,
+    reporter: AccountIdentifier,
     /// The reported account, or the message's author.
-    account: Option<String>,
+    account: Option<AccountIdentifier>,
     /// Its display name when it was reported.
     account_name: Option<String>,
     /// Whether it has been deleted since. The report is then deleted when it is resolved.
     account_deleted: bool,
     /// The reported room, or the message's. Without it, a message is between `reporter` and `account`.
-    room: Option<String>,
+    room: Option<RoomIdentifier>,
     /// Its topic when it was reported.
     room_topic: Option<String>,
     /// `spam`, `harassment`, `violence`, `sexual`, `illegal` or `other`.
@@ -206,9 +207,9 @@ impl From<Filed> for Report {
             id: filed.id.to_string(),
             kind: report.kind().to_owned(),
             domain: report.domain,
-            reporter: report.reporter.as_str().to_owned(),
-            account: report.account.map(|account| account.as_str().to_owned()),
-            room: report.room.map(|room| room.as_str().to_owned()),
+            reporter: AccountIdentifier::from(&report.reporter),
+            account: report.account.as_ref().map(AccountIdentifier::from),
+            room: report.room.as_ref().map(RoomIdentifier::from),
             reason: report.reason,
             comment: report.comment,
             created_at_unix_millis: filed.created_ms,

@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::Body;
+use super::identifiers::{AccountIdentifier, identifiers};
 use crate::access::{Admin, Caller, Concerned, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
@@ -9,7 +10,6 @@ use axum::http::StatusCode;
 use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tim_core::id::AccountId;
 use tim_node_service::accounts::blocks;
 use tim_node_service::rewinds::{self, Refused};
 use utoipa::ToSchema;
@@ -21,9 +21,9 @@ const SWITCHOVER_SECONDS: u32 = 600;
 pub(super) struct RewoundAccounts {
     /// Missing accounts with conversations in other databases. They are hidden, and deleted once the rewind
     /// is confirmed.
-    lost: Vec<String>,
+    lost: Vec<AccountIdentifier>,
     /// Accounts that are blocked because their name had another owner on an old copy.
-    contested: Vec<String>,
+    contested: Vec<AccountIdentifier>,
 }
 
 /// The rewind to acknowledge.
@@ -59,10 +59,6 @@ fn problem(refusal: Refused) -> Problem {
     }
 }
 
-fn ids(accounts: &[AccountId]) -> Vec<String> {
-    accounts.iter().map(|id| id.as_str().to_owned()).collect()
-}
-
 /// Lists the accounts that rewinds have hit.
 ///
 /// The lists are complete once the repair is.
@@ -72,8 +68,8 @@ pub(super) async fn accounts(caller: Caller<Read>) -> Result<Json<RewoundAccount
     let runtime = Arc::clone(&caller.service.runtime);
     let work = async move {
         let (lost, contested) = join(runtime.databases.list_lost(), blocks::list_contested(&runtime)).await;
-        let lost = ids(&lost.map_err(Problem::database)?);
-        let contested = ids(&contested.map_err(Problem::database)?);
+        let lost = identifiers(&lost.map_err(Problem::database)?);
+        let contested = identifiers(&contested.map_err(Problem::database)?);
         Ok(RewoundAccounts { lost, contested })
     };
     Ok(Json(caller.read("list_rewound_accounts", work).await?))

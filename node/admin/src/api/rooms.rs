@@ -5,6 +5,7 @@ use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
 use super::idempotency::IdempotencyKey;
+use super::identifiers::{AccountIdentifier, RoomIdentifier, identifiers};
 use crate::access::{AccountRef, Actor, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms::{self, About};
 use crate::problem::Problem;
@@ -37,7 +38,7 @@ pub(super) struct NewRoom {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct RoomId {
     /// Identifies the room in the client protocol and in this API.
-    room: String,
+    room: RoomIdentifier,
 }
 
 /// A room.
@@ -45,13 +46,13 @@ pub(super) struct RoomId {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Room {
     /// Room ID.
-    room: String,
+    room: RoomIdentifier,
     /// Account ID of the owner. Omitted for a declared room, and if membership comes from
     /// `accounts.database`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    founder: Option<String>,
+    founder: Option<AccountIdentifier>,
     /// Accounts that can admit and ban members.
-    managers: Vec<String>,
+    managers: Vec<AccountIdentifier>,
     /// Whether joining requires approval.
     private: bool,
     /// Whether the room rejects messages and new members.
@@ -129,7 +130,7 @@ pub(super) struct Cancellation {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Accounts {
     /// The IDs on this page.
-    accounts: Vec<String>,
+    accounts: Vec<AccountIdentifier>,
     /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
@@ -156,7 +157,7 @@ pub(super) async fn accounts(
 ) -> Result<Json<Accounts>, Problem> {
     let (limit, after) = page.bounds()?;
     let (visible, next) = caller.visible_page(sorted, after.as_deref(), limit).await?;
-    let accounts = visible.iter().map(|id| id.as_str().to_owned()).collect();
+    let accounts = identifiers(&visible);
     Ok(Json(Accounts { accounts, next }))
 }
 
@@ -217,8 +218,7 @@ pub(super) async fn create(
     let made = caller.make("create_room", &account, work, |concerned, room| {
         concerned.room(room.as_str())
     });
-    let room = made.await?;
-    let room = room.as_str().to_owned();
+    let room = RoomIdentifier::from(&made.await?);
     Ok((StatusCode::CREATED, Json(RoomId { room })))
 }
 
@@ -232,11 +232,10 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<RoomRef>) -> Res
     let found = caller.read("find_room", rooms::find(service, &room)).await?;
     let profile = found.profile.clone();
     let managers = caller.visible(found.managers.clone()).await?;
-    let managers = managers.iter().map(|manager| manager.as_str().to_owned());
     Ok(Json(Room {
-        room: found.id.as_str().to_owned(),
-        founder: found.founder().map(|founder| founder.as_str().to_owned()),
-        managers: managers.collect(),
+        room: RoomIdentifier::from(&found.id),
+        founder: found.founder().map(AccountIdentifier::from),
+        managers: identifiers(&managers),
         private: found.private,
         closed: found.settings.closed,
         history_hidden: found.settings.history_hidden,

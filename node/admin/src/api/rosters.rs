@@ -4,6 +4,7 @@
 use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Params, Path};
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use super::rooms::{in_room, page_of};
 use crate::access::{AccountRef, Actor, ActorWithPeer, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms::{self, About, List};
@@ -27,7 +28,7 @@ pub(super) struct Words {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Roster {
     /// The IDs on this page.
-    accounts: Vec<String>,
+    accounts: Vec<AccountIdentifier>,
     /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
@@ -37,18 +38,18 @@ pub(super) struct Roster {
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Rooms {
     /// The IDs on this page.
-    rooms: Vec<String>,
+    rooms: Vec<RoomIdentifier>,
     /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
 
-async fn listed(
+async fn listed<Identifier: From<String>>(
     caller: &Caller<Read>,
     operation: &'static str,
     account: &AccountRef,
     (which, page): (List, Page),
-) -> Result<(Vec<String>, Option<String>), Problem> {
+) -> Result<(Vec<Identifier>, Option<String>), Problem> {
     let account = caller.account("account", account).await?;
     let work = async {
         let mut listed = rooms::list(&caller.service, &account, which.clone()).await?;
@@ -61,7 +62,8 @@ async fn listed(
         }
         Ok(listed)
     };
-    page_of(caller.read(operation, work).await?, page)
+    let (ids, next) = page_of(caller.read(operation, work).await?, page)?;
+    Ok((ids.into_iter().map(Identifier::from).collect(), next))
 }
 
 /// Lists an account's friends.

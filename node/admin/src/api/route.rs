@@ -1,5 +1,6 @@
 //! One route of the admin API.
 
+use super::identifiers::ids_in_response;
 use crate::access::names::NamesWanted;
 use crate::access::{Actor, ActorWithPeer, AdminState, Bots, Caller, Needs, Scope, started};
 use crate::problem::Problem;
@@ -10,6 +11,7 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum::{Extension, Router};
 use futures::future::BoxFuture;
+use serde_json::Value;
 use std::sync::Arc;
 use tim_config::Role;
 use tim_node_runtime::health::requests::{Outcome, RequestKind};
@@ -55,13 +57,16 @@ impl Route {
         scope: Scope,
     ) -> Self {
         let (method, filter) = only_method(&P::methods());
+        let path = P::path();
+        let name = Arc::from(format!("{method} {path}"));
         Self {
             method,
-            path: P::path(),
+            path,
             role: N::ROLE,
             scope,
             is_streaming: false,
             handler: serve(
+                name,
                 filter,
                 Arc::new(move |request, state| Box::pin(handler.clone().call(request, state))),
             ),
@@ -117,15 +122,20 @@ impl Route {
 type AnyHandler = Arc<dyn Fn(Request, AdminState) -> BoxFuture<'static, Response> + Send + Sync>;
 
 /// Not generic, so that axum's services are compiled once. Each copy would prove again that its handler is
-/// `Send`.
-fn serve(filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> {
+/// `Send`. `route` is the method and the path template.
+fn serve(route: Arc<str>, filter: MethodFilter, handler: AnyHandler) -> MethodRouter<AdminState> {
     on(
         filter,
         move |State(state): State<AdminState>, mut request: Request| {
             let names = NamesWanted::default();
             request.extensions_mut().insert(names.clone());
             let call = handler(request, state.clone());
-            watch(&state, Box::pin(async move { names.complete(call.await).await }))
+            let route = Arc::clone(&route);
+            let completed = async move {
+                let find_ids = |response: &Value| ids_in_response(&route, response);
+                names.complete(call.await, &find_ids).await
+            };
+            watch(&state, Box::pin(completed))
         },
     )
 }

@@ -3,6 +3,7 @@
 use super::OrProblem;
 use super::blocks::{Page, names};
 use super::body::{Params, Path};
+use super::identifiers::AccountIdentifier;
 use crate::access::{AccountRef, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
@@ -44,7 +45,7 @@ pub(super) struct Session {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Online {
     /// Account ID.
-    account: String,
+    account: AccountIdentifier,
     /// Device classes (`termtyp`) of the account's sessions, grouped by node.
     device_classes: BTreeMap<String, Vec<i8>>,
 }
@@ -79,7 +80,7 @@ fn shown((account, devices): (tim_core::id::AccountId, Devices)) -> Online {
         (service.as_str().to_owned(), classes.collect())
     });
     Online {
-        account: account.as_str().to_owned(),
+        account: AccountIdentifier::from(&account),
         device_classes: device_classes.collect(),
     }
 }
@@ -159,7 +160,10 @@ pub(super) async fn list(
     let more = page.more || page.accounts.len() > limit;
     page.accounts.truncate(limit);
     let accounts: Vec<Online> = page.accounts.into_iter().map(shown).collect();
-    let next = accounts.last().filter(|_| more).map(|last| last.account.clone());
+    let next = accounts
+        .last()
+        .filter(|_| more)
+        .map(|last| last.account.as_str().to_owned());
     Ok(Json(WhoIsOnline {
         accounts,
         next,

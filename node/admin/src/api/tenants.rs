@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::body::Params;
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{Admin, Caller, Concerned, Read};
 use crate::problem::Problem;
 use axum::Json;
@@ -40,15 +41,15 @@ pub(super) struct Crossing {
     /// `block` with a room.
     kind: &'static str,
     /// The account. It is the author of a request or block.
-    account: String,
+    account: AccountIdentifier,
     /// Its domain; empty for the default one, or if none is recorded.
     tenant: String,
     /// The other account.
     #[serde(skip_serializing_if = "Option::is_none")]
-    peer: Option<String>,
+    peer: Option<AccountIdentifier>,
     /// The room.
     #[serde(skip_serializing_if = "Option::is_none")]
-    room: Option<String>,
+    room: Option<RoomIdentifier>,
     /// The domain of the other account, or of the room's founder.
     other_tenant: String,
 }
@@ -67,7 +68,7 @@ pub(super) struct Crossings {
 #[derive(Serialize, ToSchema)]
 pub(super) struct InferredDomain {
     /// The account.
-    account: String,
+    account: AccountIdentifier,
     /// The domains in its entries. It gets one only if there is no other.
     domains: Vec<String>,
     /// Whether this call has recorded the domain.
@@ -87,12 +88,12 @@ pub(super) struct InferredDomains {
 impl From<tenants::Crossing> for Crossing {
     fn from(crossing: tenants::Crossing) -> Self {
         let (peer, room) = match crossing.other {
-            Chat::Peer(peer) => (Some(peer.to_string()), None),
-            Chat::Room(room) => (None, Some(room.to_string())),
+            Chat::Peer(peer) => (Some(AccountIdentifier::from(&peer)), None),
+            Chat::Room(room) => (None, Some(RoomIdentifier::from(&room))),
         };
         Self {
             kind: crossing.kind.name(),
-            account: crossing.account.to_string(),
+            account: AccountIdentifier::from(&crossing.account),
             tenant: crossing.tenant.as_str().to_owned(),
             peer,
             room,
@@ -104,7 +105,7 @@ impl From<tenants::Crossing> for Crossing {
 impl From<Inferred> for InferredDomain {
     fn from(inferred: Inferred) -> Self {
         Self {
-            account: inferred.account.to_string(),
+            account: AccountIdentifier::from(&inferred.account),
             domains: inferred.domains.into_iter().collect(),
             recorded: inferred.is_recorded,
         }
@@ -168,5 +169,5 @@ pub(super) async fn infer(
 /// Names the changed accounts in the audit log.
 fn recorded(concerned: Concerned, page: &InferredDomains) -> Concerned {
     let changed = page.accounts.iter().filter(|one| one.recorded);
-    changed.fold(concerned, |all, one| all.account(&one.account))
+    changed.fold(concerned, |all, one| all.account(one.account.as_str()))
 }
