@@ -1,5 +1,6 @@
 //! Checks of the source tree and its generated files.
 
+mod admin_references;
 mod app_layers;
 mod checkout;
 mod compiler_wrapper;

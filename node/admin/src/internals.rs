@@ -1,10 +1,9 @@
-//! Exports for the unit tests in `node/tests/scenarios/units/admin`. A harness here would compile the crate a
-//! second time.
+//! Exports for the tests in `node/tests/scenarios`. A harness here would compile the crate a second time.
 
 pub use crate::access::console::User;
 pub use crate::access::file::known;
-pub use crate::access::{Credentials, Token, is_random};
-pub use crate::api::body::{Integer, params, read};
+pub use crate::access::{AccountRef, Caller, Credentials, Read, Token, is_random};
+pub use crate::api::body::{Body, Integer, params, read};
 pub use crate::api::idempotency::record::{Attempt, Claim, KEPT_MS, LEASE_MS};
 pub use crate::api::identifiers::ids_in_response;
 pub use crate::api::import::{ImportedId, id_text};

@@ -30,7 +30,7 @@ pub(crate) trait Needs {
 
 /// Requires [`Role::Read`].
 #[derive(Debug)]
-pub(crate) struct Read;
+pub struct Read;
 /// Requires [`Role::Operate`].
 #[derive(Debug)]
 pub(crate) struct Operate;
@@ -50,7 +50,7 @@ impl Needs for Admin {
 
 /// An authenticated caller that has at least the role `N`.
 #[derive(Debug)]
-pub(crate) struct Caller<N> {
+pub struct Caller<N> {
     /// The name of its token, console user or person.
     name: String,
     role: Role,

@@ -22,7 +22,7 @@ use utoipa::openapi::{RefOr, Schema, schema::Object};
 
 /// A request's JSON body. Its field names are checked against the OpenAPI schema.
 #[derive(Debug)]
-pub(super) struct Body<T>(pub(super) T);
+pub struct Body<T>(pub T);
 
 /// The path parameters.
 #[derive(Debug)]

@@ -434,6 +434,27 @@ async fn names_belong_to_a_tenant_and_end_with_it() {
 }
 
 #[tim_macros::scenario]
+async fn domain_of_a_name_comes_from_the_body_or_else_the_query() {
+    let it = Administered::start(1, "[tenants]\nenabled = true\n").await;
+    let alice = api(&it, "PUT", "/accounts/name:alice?domain=shop", json!({}), 201).await;
+    let plain = json!({"founder": "name:alice", "topic": "plans"});
+    let with_domain = json!({"founder": "name:alice", "topic": "plans", "domain": "shop"});
+    for (path, body) in [("/rooms?domain=shop", plain), ("/rooms?domain=bank", with_domain)] {
+        let created = api(&it, "POST", path, body, 201).await;
+        let room = format!("/rooms/{}", created["room"].as_str().unwrap());
+        assert_eq!(
+            api(&it, "GET", &room, NULL, 200).await["founder"],
+            alice["account"]
+        );
+    }
+
+    // Without a name, the parameter would have no effect.
+    api(&it, "GET", "/accounts/name:alice/rooms?domain=shop", NULL, 200).await;
+    let refused = api(&it, "GET", "/blocks?domain=shop", NULL, 400).await;
+    assert_eq!(refused["field"], "domain");
+}
+
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn room_declared_in_two_separated_data_centres_is_one_room() {
     let token = tim_node_admin::new_token("backend", Role::Admin);

@@ -10,6 +10,7 @@ mod jobs;
 mod mentions;
 mod messenger;
 mod reads;
+mod references;
 mod tenant_settings;
 
 use crate::support::TestCluster;

@@ -1,8 +1,9 @@
-//! The OpenAPI document: defects that break client generators.
+//! The OpenAPI document: defects that break client generators, and the IDs that it locates in responses.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tim_node_admin::api_document;
+use tim_node_admin::internals::ids_in_response;
 
 fn described() -> Value {
     serde_json::from_str(&api_document()).unwrap()
@@ -67,5 +68,72 @@ fn no_field_has_two_types() {
             let types = BTreeSet::from_iter(parts.filter_map(|part| part["type"].as_str()));
             assert!(types.len() < 2, "{name}.{field}: {types:?}");
         }
+    }
+}
+
+#[test]
+fn ids_in_a_response_are_found_by_their_type() {
+    let message = json!({"from": "a", "text": "x", "reactions": {"b": "x"}, "extend": {"account": "x"}});
+    for (route, response, accounts, rooms) in [
+        (
+            "GET /api/v1/rooms/{room}/history",
+            json!({"messages": [message]}),
+            "a b",
+            "",
+        ),
+        // A result has the fields of its message.
+        (
+            "POST /api/v1/accounts/{account}/search",
+            json!({"messages": [{"from": "a", "room": "r"}]}),
+            "a",
+            "r",
+        ),
+        // The response has two variants.
+        ("GET /api/v1/accounts", json!({"account": "a"}), "a", ""),
+        (
+            "GET /api/v1/accounts",
+            json!({"accounts": [{"account": "a"}]}),
+            "a",
+            "",
+        ),
+        // Only the first `removed` holds accounts.
+        (
+            "PUT /api/v1/rooms/{room}",
+            json!({"room": "r", "added": ["a"], "removed": ["b"]}),
+            "a b",
+            "r",
+        ),
+        (
+            "POST /api/v1/accounts/{account}/conversations",
+            json!({"conversations": [{"peer": "a"}], "removed": ["x"]}),
+            "a",
+            "",
+        ),
+        // This `by` is the name of a token.
+        (
+            "GET /api/v1/reports/{report}",
+            json!({"reporter": "a", "room": null, "resolution": {"by": "x"}}),
+            "a",
+            "",
+        ),
+        // Another crate defines these responses.
+        (
+            "POST /api/v1/import/lookup",
+            json!({"accounts": ["a", ""], "rooms": ["r"]}),
+            "a",
+            "r",
+        ),
+        (
+            "POST /api/v1/import",
+            json!({"storage": [{"account": "a", "name": "x"}]}),
+            "a",
+            "",
+        ),
+    ] {
+        let ids = ids_in_response(route, &response);
+        let found_accounts = Vec::from_iter(ids.accounts.iter().map(|id| id.as_str()));
+        let found_rooms = Vec::from_iter(ids.rooms.iter().map(|id| id.as_str()));
+        assert_eq!(found_accounts.join(" "), accounts, "{route}");
+        assert_eq!(found_rooms.join(" "), rooms, "{route}");
     }
 }
