@@ -19,7 +19,7 @@ impl FeatureLevel {
     /// The lowest level at which this build runs: the last release's. Data of lower levels is still read.
     pub const FLOOR: Self = Self(7);
     /// The highest level that this build can read.
-    pub const SUPPORTED: Self = Self(7);
+    pub const SUPPORTED: Self = Self(8);
 
     /// Converts a stored or received number, clamping it to the valid range.
     #[must_use]

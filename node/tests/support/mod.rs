@@ -437,6 +437,12 @@ impl TestCluster {
         };
         let shards = self.sharded.then(|| format!("engine_shards = {}\n", index + 2));
         let shards = shards.unwrap_or_default();
+        // Most scenarios act as upstream tim's clients. An empty section selects the defaults.
+        let security = if self.extra.contains("[security]") {
+            ""
+        } else {
+            "[security]\nprofile = \"compatible\"\n"
+        };
         let text = format!(
             r#"[node]
 name = "{name}"
@@ -466,7 +472,7 @@ settle_seconds = {settle_seconds}
 [accounts.passwords]
 memory_kib = 64
 iterations = 1
-{passwords}[telemetry]
+{passwords}{security}[telemetry]
 log_json = false
 log_filter = "info,tim_node=debug"
 {telemetry}{extra}"#,

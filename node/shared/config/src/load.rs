@@ -156,9 +156,9 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
             .map_err(|error| explain(&error, &place_of(&error, &sources, &variables)))
     };
     // Any source can select the profile, which lies below all of them.
-    let config = extract(Profile::Compatible)?;
+    let config = extract(Profile::Standard)?;
     let mut config = match config.security.profile {
-        Profile::Compatible => config,
+        Profile::Standard => config,
         profile => extract(profile)?,
     };
     for tree in trees.into_iter().chain([overrides]).map(Value::from) {

@@ -2,6 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The habits of upstream tim.
+const COMPATIBLE: &str = r#"
+accounts.registration = "open"
+"#;
+
 /// It must never hold a key that account IDs depend on, because existing clusters turn it on.
 const PUBLIC: &str = r#"
 accounts.registration = "invitation"
@@ -51,8 +56,10 @@ pub struct Security {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Profile {
-    /// For trusted networks, and for applications written for upstream tim.
+    /// The defaults of the reference.
     #[default]
+    Standard,
+    /// For trusted networks, and for applications written for upstream tim.
     Compatible,
     /// For a server that anyone can reach.
     Public,
@@ -64,8 +71,9 @@ impl Profile {
     /// Returns the keys whose defaults the profile replaces.
     pub fn defaults(self) -> toml::Table {
         match self {
-            Self::Compatible => toml::Table::new(),
+            Self::Standard => toml::Table::new(),
             // A test parses the text.
+            Self::Compatible => toml::from_str(COMPATIBLE).unwrap_or_default(),
             Self::Public => toml::from_str(PUBLIC).unwrap_or_default(),
             Self::App => toml::from_str(APP).unwrap_or_default(),
         }
