@@ -118,7 +118,6 @@ impl Courier<'_> {
     #[tim_macros::boxed]
     pub(crate) async fn settle(&self) {
         let outbox = &self.partner.outbox;
-        outbox.change(|ledger| ledger.expire(wall_ms())).await;
         let login = self.login();
         self.hand_over(&mut *outbox.offered.lock().await).await;
         for held in outbox.entries().iter().filter(|held| held.place == login.place) {
@@ -159,8 +158,10 @@ impl Courier<'_> {
 
     #[tim_macros::boxed]
     async fn hand_over(&self, offered: &mut Option<Login>) {
+        let outbox = &self.partner.outbox;
+        outbox.change(|ledger| ledger.expire(wall_ms())).await;
         let login = self.login();
-        let mut entries = self.partner.outbox.entries();
+        let mut entries = outbox.entries();
         entries.retain(|held| held.place != login.place);
         join_all(Vec::from_iter(
             entries.iter().map(|held| self.hand_over_entry(&login, held)),

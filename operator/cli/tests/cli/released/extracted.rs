@@ -61,6 +61,17 @@ impl Extracted {
         self.place.folder.path().join(name)
     }
 
+    /// Dates the writes in an address's outbox now. The fixture's clock was set back, so they have expired.
+    pub(super) fn renew_outbox(&self, address: &str) {
+        let now_ms = tim_environment::clock::wall_ms();
+        let file = self.path(&format!(".tim/addresses.d/{address}/device.json.outbox"));
+        edit_json(&file, |outbox| {
+            for entry in outbox["entries"].as_array_mut().unwrap() {
+                entry["changedMs"] = now_ms.into();
+            }
+        });
+    }
+
     /// Runs a command that must succeed, and returns its output.
     pub(super) fn run(&self, arguments: &str) -> String {
         let output = self.place.run(&Vec::from_iter(arguments.split(' ')));

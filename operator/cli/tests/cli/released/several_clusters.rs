@@ -85,6 +85,7 @@ fn released_device_fails_over_to_its_partner() {
     ensure_node_program();
     for release in fixture::releases_with("partners").unwrap() {
         let fixture = Extracted::new(&release, "partners");
+        fixture.renew_outbox(&fixture.facts["bob"]);
         // Bob's device cannot renew its login at the standby, so it uses the stored URL and credential.
         fixture.run("up chat.yaml --cluster alpha --detach --timeout=10m");
         let status = fixture.place.run(&["status", "alpha", "-o", "json"]).stdout;
