@@ -176,7 +176,7 @@ export class Courier {
 
   async #handOver(): Promise<void> {
     const place = this.#place();
-    const foreign = this.#store.ledger.filter((entry) => !isAt(entry, place));
+    const foreign = expire(this.#store.ledger, Date.now()).filter((entry) => !isAt(entry, place));
     await Promise.all(foreign.map((entry) => this.#handOverEntry(place, entry)));
   }
 
