@@ -131,7 +131,9 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
         detail: cause.observed,
     });
     let peers = status.data_center.unwrap_or_default().peers;
+    let advice = status.security.unwrap_or_default().advice;
     NodeSummaryReply {
+        advice: advice.into_iter().map(Into::into).collect(),
         data_centers: peers.into_iter().map(Into::into).collect(),
         version: status.version,
         ready: status.ready,
@@ -224,10 +226,6 @@ async fn collect(node: &Layers) -> ClusterOverview {
     let (nodes, replies): (_, Vec<NodeSummaryReply>) = join_all(nodes).await.into_iter().unzip();
     let peers = Vec::from_iter(replies.iter().flat_map(|reply| reply.data_centers.clone()));
     let latest_rewind = rewind::latest(replies.iter().filter_map(|reply| reply.rewind.as_ref()));
-    let (advice, advice_if_exposed) = match node.config.exposed_by() {
-        Some(_) => (advice(&node.config), Vec::new()),
-        None => (Vec::new(), advice(&node.config)),
-    };
     let data_center = node.data_centers.as_deref();
 
     let status = status::collect(node);
@@ -253,8 +251,8 @@ async fn collect(node: &Layers) -> ClusterOverview {
         repartition: latest_repartition(node),
         balance: node.balancing.status(),
         data_center: data_center.map(|handle| data_centers::overview(handle, peers)),
-        advice,
-        advice_if_exposed,
+        advice: advice(&replies),
+        advice_if_exposed: Vec::new(),
         rewind: latest_rewind.and_then(rewind_overview),
     }
 }
@@ -268,16 +266,19 @@ fn rewind_overview(latest: &RewindStatus) -> Option<RewindOverview> {
         cause: Diagnosis {
             code: REWOUND.code.to_owned(),
             detail: rewind::summary(latest),
-            remedy: is_unconfirmed.then(|| rewind::advice(latest.diverged)),
+            remedy: is_unconfirmed.then(|| rewind::advice(latest.diverged).to_owned()),
         },
     })
 }
 
-fn advice(config: &NodeConfig) -> Vec<Diagnosis> {
-    let diagnoses = config.advice().into_iter().map(|advice| Diagnosis {
-        code: advice.cause.code.to_owned(),
-        detail: advice.detail,
-        remedy: Some(advice.remedy),
+/// Returns the advice of all nodes, without duplicates.
+fn advice(replies: &[NodeSummaryReply]) -> Vec<Diagnosis> {
+    let all = replies.iter().flat_map(|reply| &reply.advice);
+    let distinct = BTreeSet::from_iter(all.map(|one| (&one.code, &one.detail, &one.remedy)));
+    let diagnoses = distinct.into_iter().map(|(code, detail, remedy)| Diagnosis {
+        code: code.clone(),
+        detail: detail.clone(),
+        remedy: Some(remedy.clone()),
     });
     diagnoses.collect()
 }
@@ -354,7 +355,7 @@ fn latest_repartition(node: &Layers) -> Option<RepartitionOverview> {
         cause: repartition::cause_of(&status).map(|report| Diagnosis {
             code: report.cause().code.to_owned(),
             detail: report.observed().to_owned(),
-            remedy: Some(report.cause().remedy),
+            remedy: Some(report.cause().remedy.to_owned()),
         }),
         id: status.operation_id,
         operation: status.operation,

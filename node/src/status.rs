@@ -122,7 +122,7 @@ pub(crate) fn collect(node: &Layers) -> Status {
         databases: databases(node),
         rewind: rewind::latest(&node.runtime),
         certificates: certificates(node),
-        security: Some(security::advice(&node.config)),
+        security: Some(security::advice(node)),
         jobs: node.jobs.status(),
         failing_tasks: node.health.tasks.failing(),
         slow_requests: slow_requests::recent(),

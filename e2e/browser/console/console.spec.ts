@@ -24,7 +24,7 @@ test.describe("one node", () => {
 
     await signIn(tab, cluster);
     await expect(tab.at("#alert")).toBeEmpty();
-    await expect(tab.at("#latent")).toContainText("TIM-N194");
+    await expect(tab.at("#advice")).toContainText("TIM-N266");
     await tab.shows("#repartition", "No repartition is running");
     expect(await tab.page.context().storageState()).toEqual({ cookies: [], origins: [] });
     expect(await tab.page.evaluate(() => sessionStorage.length)).toBe(0);

@@ -9,7 +9,6 @@ export interface Cluster {
   repartition: Repartition | null;
   dataCenter: { name: string; number: number; phase: string; peers: DataCenterPeer[] } | null;
   advice: Diagnosis[];
-  adviceIfExposed: Diagnosis[];
   rewind: Rewind | null;
   balance: Balance | null;
 }

@@ -266,7 +266,6 @@ export function render(cluster) {
   updateCard("capacity", problems(nodes, "capacity"));
   updateCard("slow", slowRequests(nodes));
   updateCard("advice", items(cluster.advice));
-  updateCard("latent", items(cluster.adviceIfExposed));
   updateCard("rewind", cluster.rewind ? [rewindCard(cluster.rewind)] : []);
   updateCard("balance", cluster.balance ? balanceCard(cluster, cluster.balance) : []);
   updateCard("centres", cluster.dataCenter?.peers.map(dataCenterItem) ?? []);

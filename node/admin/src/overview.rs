@@ -72,11 +72,9 @@ pub struct ClusterOverview {
     pub balance: Option<serde_json::Value>,
     /// Null unless the cluster is one of several data centres.
     pub data_center: Option<DataCenterOverview>,
-    /// Settings of the serving node that are unsafe on the internet. Empty unless its configuration shows
-    /// that it is exposed.
+    /// The settings that weaken a default, and the findings that need a decision.
     pub advice: Vec<Diagnosis>,
-    /// The same settings while its configuration does not show that. A node cannot see a load balancer in
-    /// front of it.
+    /// Always empty, because `advice` lists everything.
     pub advice_if_exposed: Vec<Diagnosis>,
     /// The latest rewind that any node knows. Null after a week, if it is repaired and confirmed.
     pub rewind: Option<RewindOverview>,
@@ -204,13 +202,13 @@ pub struct Diagnosis {
     /// Details of this occurrence.
     pub detail: String,
     /// Suggested fix. Null if only a newer node knows the code.
-    pub remedy: Option<&'static str>,
+    pub remedy: Option<String>,
 }
 
 impl Diagnosis {
     /// Adds the catalogue's remedy to a code and its details.
     pub fn new(code: String, detail: String) -> Self {
-        let remedy = tim_catalogue::find(&code).map(|cause| cause.remedy);
+        let remedy = tim_catalogue::find(&code).map(|cause| cause.remedy.to_owned());
         Self { code, detail, remedy }
     }
 }

@@ -1,6 +1,7 @@
 //! Current health problems, at most one per component. Readiness and status report them, and each is logged
 //! when it begins, changes and ends.
 
+pub mod decisions;
 mod inputs;
 pub mod requests;
 pub mod tasks;
@@ -149,6 +150,7 @@ pub struct HealthRegistry {
     inputs: Mutex<BTreeMap<String, Weak<dyn Input>>>,
     requests: requests::Requests,
     pub tasks: tasks::Tasks,
+    pub decisions: decisions::Decisions,
 }
 
 impl fmt::Display for Component {

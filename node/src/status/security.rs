@@ -1,16 +1,17 @@
-//! Advice about the node's configuration.
+//! The settings that weaken a default, and the findings that need a decision.
 
-use tim_config::NodeConfig;
+use crate::layers::Layers;
 use tim_status::{Advice, Security};
 
-pub(super) fn advice(config: &NodeConfig) -> Security {
-    let advice = config.advice().into_iter().map(|advice| Advice {
-        code: advice.cause.code.to_owned(),
-        detail: advice.detail,
-        remedy: advice.remedy.to_owned(),
+pub(super) fn advice(node: &Layers) -> Security {
+    let mut reports = node.config.advice();
+    reports.extend(node.health.decisions.open());
+    let advice = reports.iter().map(|report| Advice {
+        code: report.cause().code.to_owned(),
+        detail: report.observed().to_owned(),
+        remedy: report.remedy().to_owned(),
     });
     Security {
-        exposed_by: config.exposed_by().map(str::to_owned),
         advice: advice.collect(),
     }
 }

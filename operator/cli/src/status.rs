@@ -3,10 +3,10 @@
 //! A target gathers an [`Observation`]. [`verdict::judge`] derives the verdict from that alone, never from an
 //! earlier phase. [`document`] is the machine-readable output, and [`screen`] the text.
 
+pub mod advice;
 pub mod capacity;
 pub mod data_centers;
 pub mod document;
-pub mod exposure;
 pub mod federation;
 pub mod history;
 pub mod jobs;

@@ -614,46 +614,6 @@ causes! {
         severity: Stays,
     }
 
-    ACCOUNTS_UNRESTRICTED = "TIM-N194" {
-        name: "accounts_unrestricted",
-        reason: "AccountsUnrestricted",
-        what: "Anyone who reaches the cluster can get an account.",
-        why: "Registration is open, or accounts.users is anyone without a login callback.",
-        meaning: "This is advice, and does not affect health. Further accounts multiply every limit per account.",
-        remedy: "set security.profile to public, or accounts.registration to invitation or closed",
-        severity: Stays,
-    }
-
-    STORAGE_UNLIMITED = "TIM-N195" {
-        name: "storage_unlimited",
-        reason: "StorageUnlimited",
-        what: "Users can fill the cluster's storage.",
-        why: "An account's messages, all attachments or all mailboxes have no size limit.",
-        meaning: "This is advice, and does not affect health. A full disk stops messages for all users.",
-        remedy: "set security.profile to public, or set the limit that the message names",
-        severity: Stays,
-    }
-
-    ACCOUNT_IDS_COMPUTABLE = "TIM-N196" {
-        name: "account_ids_computable",
-        reason: "AccountIdsComputable",
-        what: "Account IDs can be computed from login names.",
-        why: "accounts.ids is derived. The default salt is public, and one account's name and ID stand in for any other salt.",
-        meaning: "This is advice, and does not affect health. An account can test guessed names and read their profiles, regardless of accounts.find_by_name and the lookup rate.",
-        remedy: "set accounts.ids to keyed in a new cluster; in one that has accounts, keep the setting and treat login names as public",
-        severity: Stays,
-    }
-
-    PROTECTION_DISABLED = "TIM-N197" {
-        name: "protection_disabled",
-        reason: "ProtectionDisabled",
-        what: "A protection against abuse is off.",
-        why: "TLS, a rate limit or consent to room invitations is not configured.",
-        meaning: "This is advice, and does not affect health.",
-        remedy: "change the setting that the message names",
-        severity: Stays,
-    }
-
     BOT_WEBHOOK_FAILS = "TIM-N198" {
         name: "bot_webhook_fails",
         reason: "BotWebhookFails",
@@ -842,5 +802,15 @@ causes! {
         meaning: "The cluster behind the relay receives nothing from other clusters. Those messages wait for 30 days.",
         remedy: "set relay_port on the public cluster and open that port, and set use_relay on the other",
         severity: Retried,
+    }
+
+    DEFAULT_WEAKENED = "TIM-N266" {
+        name: "default_weakened",
+        reason: "DefaultWeakened",
+        what: "A setting weakens a default.",
+        why: "The configuration sets the key that the message names to a value that is less safe than its default.",
+        meaning: "This is advice, and does not affect health. It is listed for as long as the setting stays.",
+        remedy: "set the key to its default, unless you accept that effect",
+        severity: Stays,
     }
 }

@@ -62,7 +62,6 @@ pub use admin::{
     ADMIN_TOKEN_PREFIX, Admin, AdminToken, Administrators, ConsoleUser, FIRST_ADMINISTRATOR, Role,
     is_administrator_name,
 };
-pub use advice::Advice;
 pub use attachments::{Attachments, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, is_backup_name};
 pub use calls::Calls;

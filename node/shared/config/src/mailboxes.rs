@@ -44,10 +44,10 @@ impl Default for Mailboxes {
     fn default() -> Self {
         Self {
             enabled: true,
-            tokens_per_day: 64,
-            bytes_max: 16 << 20,
+            tokens_per_day: 16,
+            bytes_max: 4 << 20,
             entries_max: 8_192,
-            total_bytes_max: 0,
+            total_bytes_max: 4 << 30,
             entry_days: 90,
             idle_days: 180,
             connections_max: 50_000,

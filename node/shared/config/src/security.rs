@@ -5,18 +5,20 @@ use serde::{Deserialize, Serialize};
 /// The habits of upstream tim.
 const COMPATIBLE: &str = r#"
 accounts.registration = "open"
+limits.failed_logins_per_address_per_minute = 600
+limits.registrations_per_address_per_minute = 600
+mailboxes.bytes_max = 16777216 # 16 MiB
+mailboxes.tokens_per_day = 64
+mailboxes.total_bytes_max = 0
+sessions.per_account_max = 1
+sessions.per_device_class_max = 1
 "#;
 
 /// It must never hold a key that account IDs depend on, because existing clusters turn it on.
 const PUBLIC: &str = r#"
 accounts.registration = "invitation"
 attachments.total_bytes_max = 17179869184 # 16 GiB
-limits.failed_logins_per_address_per_minute = 60
-limits.registrations_per_address_per_minute = 10
 limits.stored_bytes_per_account_max = 268435456 # 256 MiB
-mailboxes.bytes_max = 4194304 # 4 MiB
-mailboxes.tokens_per_day = 16
-mailboxes.total_bytes_max = 4294967296 # 4 GiB
 rooms.invitations_need_consent = true
 "#;
 
@@ -29,11 +31,8 @@ accounts.password_login = false
 accounts.reach = "assigned"
 accounts.registration = "closed"
 accounts.self_deletion = false
-limits.failed_logins_per_address_per_minute = 60
 mailboxes.enabled = false
 sessions.commands_off = [22, 94, 97] # virtual rooms, which anyone with the ID can join
-sessions.per_account_max = 10
-sessions.per_device_class_max = 10
 storage.pack_after_days = 30
 webhooks.include_names = true
 "#;
@@ -43,11 +42,12 @@ webhooks.include_names = true
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Security {
-    /// `compatible` keeps the defaults in this reference. `public` replaces some of them for a server on the
-    /// internet: registration by invitation code, storage limits, lower rate limits and consent to room
-    /// invitations. `app` is for a product whose backend declares the users and rooms: users log in by JWT,
-    /// on up to 10 devices, and reach only what the backend assigns. A key that any source sets overrides
-    /// the profile.
+    /// A set of defaults. `standard` has those in this reference, which are safe with untrusted clients.
+    /// `compatible` restores the habits of upstream tim for a trusted network, such as open registration, one
+    /// session per account and rooms without consent. `public` adds a ceiling for attachments and a lifetime
+    /// storage budget per account. `app` is for a product whose backend declares the users and rooms: users
+    /// log in by JWT, and reach only what the backend assigns. A key that any source sets overrides the
+    /// profile.
     pub profile: Profile,
 }
 
@@ -61,7 +61,7 @@ pub enum Profile {
     Standard,
     /// For trusted networks, and for applications written for upstream tim.
     Compatible,
-    /// For a server that anyone can reach.
+    /// For a server with a fixed amount of storage.
     Public,
     /// For a product whose backend owns the users and rooms.
     App,
@@ -77,5 +77,12 @@ impl Profile {
             Self::Public => toml::from_str(PUBLIC).unwrap_or_default(),
             Self::App => toml::from_str(APP).unwrap_or_default(),
         }
+    }
+
+    /// Returns whether the profile replaces the default of `key`, which is a dotted path.
+    pub(crate) fn sets(self, key: &str) -> bool {
+        let defaults = toml::Value::Table(self.defaults());
+        let found = key.split('.').try_fold(&defaults, |table, name| table.get(name));
+        found.is_some()
     }
 }

@@ -225,13 +225,10 @@ pub struct RebalanceStatus {
     #[prost(message, optional, tag = "3")]
     pub cause: ::core::option::Option<Cause>,
 }
-/// Advice about the node's configuration. It does not affect health.
+/// Advice for the administrator. It does not affect health.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SecurityStatus {
-    /// The setting that shows that the node serves other networks; empty if there is none.
-    #[prost(string, tag = "1")]
-    pub exposed_by: ::prost::alloc::string::String,
-    /// The settings that are unsafe if it does.
+    /// The settings that weaken a default, and the findings that need a decision.
     #[prost(message, repeated, tag = "2")]
     pub advice: ::prost::alloc::vec::Vec<Advice>,
 }

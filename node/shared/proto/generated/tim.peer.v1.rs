@@ -4723,6 +4723,9 @@ pub struct NodeSummaryReply {
     /// As in the node's status.
     #[prost(message, repeated, tag = "10")]
     pub slow_requests: ::prost::alloc::vec::Vec<super::super::control::v1::SlowRequest>,
+    /// As in the node's status.
+    #[prost(message, repeated, tag = "11")]
+    pub advice: ::prost::alloc::vec::Vec<super::super::control::v1::Advice>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeProblem {

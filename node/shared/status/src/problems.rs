@@ -89,20 +89,17 @@ impl From<Input> for api::InputProblem {
     }
 }
 
-/// Advice about the node's configuration.
+/// Advice for the administrator.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Security {
-    /// The setting that shows that the node serves other networks, if there is one.
-    pub exposed_by: Option<String>,
-    /// Listed in any case, because only the spec knows of a load balancer or a route.
+    /// The settings that weaken a default, and the findings that need a decision.
     pub advice: Vec<Advice>,
 }
 
 impl From<Security> for api::SecurityStatus {
     fn from(security: Security) -> Self {
         Self {
-            exposed_by: security.exposed_by.unwrap_or_default(),
             advice: convert_all(security.advice),
         }
     }

@@ -1,7 +1,7 @@
 //! The limits that keep clients out of nodes.
 
 use super::Observation;
-use super::exposure::advice_lines;
+use super::advice::advice_lines;
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -1,8 +1,8 @@
 //! The machine-readable status document. Within a schema version, fields are only added.
 
+use super::advice::{self, ExposureRow};
 use super::capacity::{self, CapacityRow};
 use super::data_centers::{self, DataCenterRow};
-use super::exposure::{self, ExposureRow};
 use super::federation::{self, FederationRow};
 use super::history::{self, HistoryRow};
 use super::jobs::{self, JobRow};
@@ -73,8 +73,7 @@ pub struct StatusDocument {
     pub federation: Option<FederationRow>,
     /// The latest restore, or failover that may have lost commits; null if no node reports one.
     pub rewind: Option<RewindRow>,
-    /// Unsafe settings; null unless the cluster is exposed and a node reports them. They do not affect the
-    /// verdict.
+    /// Security advice; null if no node responds. It does not affect the verdict.
     pub exposure: Option<ExposureRow>,
     /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
     pub capacity: Vec<CapacityRow>,
@@ -281,7 +280,7 @@ impl StatusDocument {
             data_centers: data_centers::rows(observation),
             federation: federation::row(observation),
             rewind: rewind::row(observation),
-            exposure: exposure::row(observation),
+            exposure: advice::row(observation),
             capacity: capacity::rows(observation),
             packed_history: history::rows(observation),
             jobs: jobs::rows(observation),

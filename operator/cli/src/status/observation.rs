@@ -38,8 +38,6 @@ pub struct Observation {
     pub controller: Controller,
     /// `None` for a local cluster.
     pub image: Option<String>,
-    /// The part of the spec that leads to the client port from outside Kubernetes.
-    pub exposed_by: Option<&'static str>,
 }
 
 impl Observation {

@@ -37,7 +37,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     if let Some(rewind) = &status.rewind {
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
     }
-    lines.extend(status.exposure.iter().flat_map(super::exposure::lines));
+    lines.extend(status.exposure.iter().flat_map(super::advice::lines));
     lines.extend(super::capacity::lines(&status.capacity));
     lines.extend(super::history::lines(&status.packed_history));
     lines.extend(super::jobs::lines(&status.jobs));

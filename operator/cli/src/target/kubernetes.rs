@@ -650,7 +650,6 @@ fn observation(
             Controller::Behind
         },
         image: cluster.spec.image.clone(),
-        exposed_by: crate::status::exposure::of_spec(&cluster.spec),
     }
 }
 

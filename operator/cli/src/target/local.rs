@@ -465,7 +465,6 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
         conditions: status.conditions.iter().map(condition_observation).collect(),
         controller,
         image: None,
-        exposed_by: None,
     }
 }
 

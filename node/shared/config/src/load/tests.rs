@@ -69,7 +69,7 @@ fn variables_of_other_keys_accept_common_spellings() {
 #[test]
 fn profile_lies_below_every_source_and_leaves_account_ids_alone() {
     // The key is set to its ordinary default, and before the profile is selected.
-    let explicit: &[u8] = b"[limits]\nregistrations_per_address_per_minute = 600\n";
+    let explicit: &[u8] = b"[attachments]\ntotal_bytes_max = 0\n";
     let public: &[u8] = b"[security]\nprofile = \"public\"\n";
     let from_file = merged(&[explicit, public], &[("TIM_MAILBOXES__TOKENS_PER_DAY", "3")]).unwrap();
     let variables = [
@@ -77,7 +77,7 @@ fn profile_lies_below_every_source_and_leaves_account_ids_alone() {
         ("TIM_MAILBOXES__TOKENS_PER_DAY", "3"),
     ];
     assert_eq!(merged(&[explicit], &variables).unwrap(), from_file);
-    assert_eq!(from_file.limits.registrations_per_address_per_minute, 600);
+    assert_eq!(from_file.attachments.total_bytes_max, 0);
     assert_eq!(from_file.mailboxes.tokens_per_day, 3);
     let accounts = crate::Accounts {
         registration: crate::Registration::Invitation,

@@ -203,7 +203,7 @@ fn local_accounts_resolve_with_secret_id_scheme() {
 
 #[test]
 #[ignore = "starts processes"]
-fn public_cluster_admits_users_with_a_code_and_reports_what_is_open() {
+fn public_cluster_admits_users_with_a_code_and_gets_no_advice() {
     let place = place();
     let file = std::fs::read_to_string(place.file()).unwrap();
     let public = "      security: {profile: public}\n      accounts: {ids: keyed}\n";
@@ -211,7 +211,7 @@ fn public_cluster_admits_users_with_a_code_and_reports_what_is_open() {
     one_node(&place);
     let status = place.await_healthy(1);
     let advice = status["exposure"]["advice"].as_array().unwrap();
-    assert!(advice.len() == 1 && advice[0]["code"] == "TIM-N197", "{status}");
+    assert!(advice.is_empty(), "{status}");
 
     let errors = |arguments: &[&str]| String::from_utf8(place.run(arguments).stderr).unwrap();
     let output = |arguments: &[&str]| String::from_utf8(place.run(arguments).stdout).unwrap();
