@@ -6,6 +6,7 @@
 
 use crate::branding::{Branding, LOGO_PATH, MANIFEST_PATH, PAGE_URL, WORKER_PATH};
 use crate::edge::Edge;
+use crate::local_client;
 use crate::sign_on::{self, Offer};
 use crate::static_file::{StaticFile, digest};
 use axum::body::Bytes;
@@ -14,9 +15,10 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{MethodRouter, get};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use serde::Serialize;
 use std::sync::{Arc, LazyLock};
+use tim_node_runtime::listener::Arrival;
 use tim_node_runtime::server_number;
 use tim_wire::Command;
 
@@ -68,7 +70,7 @@ fn version(files: &[File]) -> String {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct About<'a> {
-    /// Whether registration is open.
+    /// Whether this client can register without a code.
     registration: bool,
     /// Whether clients can register, but only with an invitation code.
     invitation_code: bool,
@@ -100,12 +102,19 @@ struct NamedNode {
     mark: i32,
 }
 
-async fn about(State(edge): State<Arc<Edge>>, uri: Uri) -> Response {
+async fn about(
+    State(edge): State<Arc<Edge>>,
+    Extension(arrival): Extension<Arrival>,
+    uri: Uri,
+    asked: HeaderMap,
+) -> Response {
     let is_off = edge.throttle.is_off(Command::Register.number());
     let config = &edge.runtime.config;
     let tenant = sign_on::tenant(&uri);
     let entry = config.tenants.find(&tenant);
-    let needs_code = edge.service.accounts.records.needs_invitation_code(&tenant).ok();
+    let is_local = local_client::is_local(&arrival, &asked);
+    let records = &edge.service.accounts.records;
+    let needs_code = records.needs_invitation_code(&tenant, is_local).ok();
     let members = Arc::clone(&edge.runtime.members.borrow());
     let nodes = members.nodes().keys().map(|name| NamedNode {
         name: name.to_string(),

@@ -6,10 +6,10 @@ use crate::connection::{Connection, LOGIN_FRAME_BYTES_MAX};
 use crate::edge::Edge;
 use crate::refusal::Refusal;
 use crate::upgrade::Upgrade;
-use crate::{attachments, chat_page, pages, registration, route, sign_on};
+use crate::{attachments, chat_page, local_client, pages, registration, route, sign_on};
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{Method, StatusCode, Uri, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use axum::{Extension, Router};
@@ -130,6 +130,7 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
 async fn request(
     State(edge): State<Arc<Edge>>,
     Extension(arrival): Extension<Arrival>,
+    headers: HeaderMap,
     body: Body,
 ) -> Response {
     let bytes_max = edge.runtime.config.limits.login_frame_bytes_max as usize;
@@ -150,7 +151,8 @@ async fn request(
         }
     };
     let _busy = arrival.busy();
-    let answer = registration::http_request(&edge, body, arrival.remote.ip()).await;
+    let is_local = local_client::is_local(&arrival, &headers);
+    let answer = registration::http_request(&edge, body, arrival.remote.ip(), is_local).await;
     ([(header::CONTENT_TYPE, "application/octet-stream")], answer).into_response()
 }
 

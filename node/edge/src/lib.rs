@@ -12,6 +12,7 @@ mod edge;
 mod fetch;
 mod fetch_limit;
 mod http;
+mod local_client;
 mod outbox;
 mod outcomes;
 mod pages;

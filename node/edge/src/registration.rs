@@ -12,7 +12,7 @@ use tim_wire::{ClientFrame, ClientRequest, Command, Encoding, ErrorCode, Tid, Ti
 
 /// Handles `/tim2`. Commands other than register, token and 98 get an empty response, as in upstream tim.
 #[crate::boxed]
-pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Bytes {
+pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr, is_local: bool) -> Bytes {
     let Ok(frame) = ClientFrame::parse(body) else {
         return Bytes::new();
     };
@@ -30,7 +30,7 @@ pub(crate) async fn http_request(edge: &Edge, body: Bytes, from: IpAddr) -> Byte
         }
         Ok(ClientRequest::Register(auth)) => {
             let registered = edge
-                .watch("register", edge.service.accounts.register(&auth, from))
+                .watch("register", edge.service.accounts.register(&auth, from, is_local))
                 .await
                 .map_err(Refusal::from);
             registered.map(|account| TimAck {

@@ -51,7 +51,7 @@ pub(crate) fn offers<'a>(edge: &'a Edge, uri: &Uri) -> Vec<Offer<'a>> {
         id: &provider.id,
         label: &provider.label,
         redirect_url: &provider.redirect_url,
-        returns_after_deletion: provider.return_after_deletion && provider.create_accounts,
+        returns_after_deletion: provider.return_after_deletion && provider.creates_accounts(),
     });
     offers.collect()
 }

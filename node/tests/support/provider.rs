@@ -289,8 +289,19 @@ impl Provider {
         self.records.lock().unwrap()
     }
 
-    /// Returns its entry of `accounts.providers`, with further keys.
+    /// Returns its entry of `accounts.providers`, with further keys. It admits all users unless those decide.
     pub fn entry(&self, id: &str, more: &str) -> String {
+        let is_decided = more.contains("create_accounts") || more.starts_with("required_claims");
+        let admission = if is_decided {
+            ""
+        } else {
+            "create_accounts = true\n"
+        };
+        self.undecided_entry(id, &format!("{admission}{more}"))
+    }
+
+    /// Returns its entry of `accounts.providers` with only the required keys and `more`.
+    pub fn undecided_entry(&self, id: &str, more: &str) -> String {
         format!(
             "[[accounts.providers]]\nid = '{id}'\nissuer = '{}'\nclient_id = 'chat'\nredirect_url = '{PAGE}?provider={id}'\n{more}\n",
             self.issuer

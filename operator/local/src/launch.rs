@@ -243,8 +243,8 @@ pub fn program_identity(program: &Path) -> String {
 }
 
 /// Adapts the spec to one machine: drains need not wait for a load balancer, and logs are for humans. Unless
-/// the cluster or its profile is public, all clients share one address, including load tests that register
-/// thousands of accounts.
+/// the cluster or its profile is public, clients on this machine register without a code, and all share one
+/// address, including load tests that register thousands of accounts.
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;
@@ -255,8 +255,12 @@ fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let profile = inline.get("security.profile").or(nested);
     let is_public = is_public || profile.and_then(|profile| profile.as_str()) == Some("public");
     let plain_logs = ("telemetry", "log_json", json!(false));
-    let no_limit = (!is_public).then(|| ("limits", "registrations_per_address_per_minute", json!(0)));
-    for (section, key, value) in [plain_logs].into_iter().chain(no_limit) {
+    let local_clients = [
+        ("accounts", "local_registration", json!(true)),
+        ("limits", "registrations_per_address_per_minute", json!(0)),
+    ];
+    let local_clients = local_clients.into_iter().filter(|_| !is_public);
+    for (section, key, value) in [plain_logs].into_iter().chain(local_clients) {
         let section = inline.entry(section).or_insert_with(|| json!({}));
         if let Some(section) = section.as_object_mut() {
             section.entry(key).or_insert(value);

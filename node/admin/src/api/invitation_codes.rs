@@ -24,7 +24,8 @@ pub(super) struct NewInvitationCode {
     seconds: Option<u64>,
     /// A text for administrators, of at most 200 bytes.
     note: Option<String>,
-    /// The only tenant that the code admits to. Default: the token's tenant, or all if it has none.
+    /// The only tenant that the code admits to. Default: the token's tenant, or else the empty domain. Without
+    /// `tenants.enabled`, a code without a domain admits to any.
     domain: Option<String>,
 }
 
@@ -54,11 +55,10 @@ pub(super) struct InvitationCode {
 /// The valid invitation codes of this data centre.
 #[derive(Serialize, ToSchema)]
 pub(super) struct InvitationCodes {
-    /// The tenant that the codes belong to; absent if they admit to all.
+    /// The tenant that the codes belong to; absent for the codes without a domain.
     #[serde(skip_serializing_if = "Option::is_none")]
     domain: Option<String>,
-    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is
-    /// `invitation`.
+    /// The mode of registration that applies to the domain. Codes have an effect only if it is `invitation`.
     registration: &'static str,
     /// Oldest first, at most 1000.
     codes: Vec<InvitationCode>,
@@ -116,7 +116,7 @@ pub(super) async fn create(
 
 /// Lists the invitation codes that are not expired, revoked or used up.
 ///
-/// It returns either one tenant's codes, or those that admit to all.
+/// It returns either one tenant's codes, or those without a domain.
 #[utoipa::path(get, path = "/api/v1/invitation-codes", tag = "accounts",
     operation_id = "listInvitationCodes",
     params(("domain" = Option<String>, Query, description = "The codes' tenant. Default: the token's tenant, if it has one.")),
@@ -129,10 +129,10 @@ pub(super) async fn list(
     let codes: Vec<Code> = caller.read("list_invitation_codes", work).await?;
     let config = &caller.service.runtime.config;
     let domain = tenant.as_ref().map(Tenant::as_str);
-    let own = domain.and_then(|domain| config.tenants.find(domain)?.registration);
+    let admission = config.admission(domain.unwrap_or_default());
     Ok(Json(InvitationCodes {
         domain: domain.map(str::to_owned),
-        registration: own.unwrap_or(config.accounts.registration).as_str(),
+        registration: admission.registration().as_str(),
         codes: codes.into_iter().map(InvitationCode::from).collect(),
     }))
 }

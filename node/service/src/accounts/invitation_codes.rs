@@ -1,6 +1,7 @@
 //! Creates, lists, revokes and redeems invitation codes. [`tim_core::invitation_code`] has the rules.
 //!
-//! A code with a tenant admits to that domain only, and one without to all.
+//! A code with a domain admits to that domain only. One without admits to the empty domain, or to any if
+//! domains are not tenants.
 
 use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::requester::Secret;
@@ -148,7 +149,8 @@ impl Accounts {
         self.limits.check_login_limit(requester, Secret::Token)?;
         let mut tenant = None;
         let mut codes = self.runtime.databases.invitation_codes(None).await?;
-        if !codes.contains(hash) {
+        let is_other_tenant = self.runtime.config.tenants.enabled && !domain.is_empty();
+        if is_other_tenant || !codes.contains(hash) {
             tenant = Some(Tenant::new(domain));
             codes = self.runtime.databases.invitation_codes(tenant.as_ref()).await?;
         }

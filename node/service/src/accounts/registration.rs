@@ -31,11 +31,11 @@ fn presented_code(auth: &TimAuth) -> Result<CodeHash, Error> {
 
 impl Accounts {
     /// Creates an account for a client. Every other path is the decision of an administrator or an external
-    /// user system.
+    /// user system. `is_local` is whether the client runs on the node's machine.
     #[crate::boxed]
-    pub async fn register(&self, auth: &TimAuth, from: IpAddr) -> Result<AccountId, Error> {
+    pub async fn register(&self, auth: &TimAuth, from: IpAddr, is_local: bool) -> Result<AccountId, Error> {
         let domain = auth.domain.as_deref().unwrap_or_default();
-        let hash = if self.records.needs_invitation_code(domain)? {
+        let hash = if self.records.needs_invitation_code(domain, is_local)? {
             Some(presented_code(auth)?)
         } else {
             None

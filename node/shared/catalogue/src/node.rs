@@ -813,4 +813,14 @@ causes! {
         remedy: "set the key to its default, unless you accept that effect",
         severity: Stays,
     }
+
+    PROVIDER_UNDECIDED = "TIM-N269" {
+        name: "provider_undecided",
+        reason: "ProviderUndecided",
+        what: "A sign-on provider creates no accounts until an administrator decides which of its users may enter.",
+        why: "Its entry in accounts.providers has neither required_claims nor create_accounts.",
+        meaning: "Users who have an account sign on as before. All others are refused.",
+        remedy: "set the provider's required_claims, or create_accounts to true to admit all its users, or to false to admit no new ones",
+        severity: Stays,
+    }
 }

@@ -457,9 +457,9 @@ causes! {
         name: "invitation_code_required",
         reason: "InvitationCodeRequired",
         what: "Registration needs an invitation code.",
-        why: "accounts.registration is invitation, and the request has no code.",
+        why: "accounts.registration is invitation or unset, and the request has no code.",
         meaning: "No account was created. Existing accounts log in as before.",
-        remedy: "get a code from an administrator, and register with it on the chat page, with tim chat --invitation-code or with an SDK",
+        remedy: "get a code from an administrator, who runs tim invitations create, and register with it on the chat page, with tim chat --invitation-code or with an SDK",
         severity: Stays,
     }
 
@@ -477,7 +477,7 @@ causes! {
         name: "registration_closed",
         reason: "RegistrationClosed",
         what: "Clients cannot register.",
-        why: "accounts.registration is closed, so only the admin APIs create accounts.",
+        why: "accounts.registration is closed, or it is unset and a sign-on provider or a login callback decides who the users are.",
         meaning: "No account was created. Existing accounts log in as before.",
         remedy: "ask an administrator for an account, or sign up through the application",
         severity: Stays,

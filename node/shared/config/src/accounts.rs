@@ -23,9 +23,15 @@ pub struct Accounts {
     /// Source of users: `own` (built-in accounts), `anyone` (NO password check) or `database` (external user
     /// database). The last two require `ids = "names"`.
     pub users: Users,
-    /// Registration by clients: `open`, `invitation` (needs an invitation code) or `closed`. The admin APIs,
-    /// a JWT issuer and an external user database create accounts in every mode.
-    pub registration: Registration,
+    /// Registration by clients: `open`, `invitation` (needs an invitation code) or `closed`. If unset, it is
+    /// `closed` where a JWT issuer, a sign-on provider or a login callback decides who the users are, and
+    /// otherwise `invitation`. The admin APIs, a JWT issuer and an external user database create accounts in
+    /// every mode.
+    pub registration: Option<Registration>,
+    /// While `registration` is unset, clients on the node's own machine need no invitation code. It has no
+    /// effect with `listeners.trusted_proxies`. `tim up` turns it on unless the cluster is public. Keep it off
+    /// on Kubernetes, where sidecars and port forwards connect from loopback.
+    pub local_registration: bool,
     /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream
     /// tim). Blocks and room membership are still enforced.
     pub allow_non_friend_messages: bool,
@@ -103,12 +109,11 @@ pub enum Reach {
 }
 
 /// Registration by clients.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Registration {
     /// Any client can register.
-    #[default]
     Open,
     /// A client needs an invitation code.
     Invitation,
@@ -158,7 +163,8 @@ impl Default for Accounts {
             seed: 0,
             ids: AccountIds::default(),
             users: Users::default(),
-            registration: Registration::default(),
+            registration: None,
+            local_registration: false,
             allow_non_friend_messages: false,
             reach: Reach::default(),
             password_login: true,
@@ -224,7 +230,9 @@ impl Accounts {
     }
 
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
-        self.validate_registration(self.registration)?;
+        if let Some(registration) = self.registration {
+            self.validate_registration(registration)?;
+        }
         if self.seed != 0 && !self.mask_seed.is_empty() {
             return Err(LoadError::invalid(
                 "accounts.seed",

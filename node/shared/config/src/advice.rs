@@ -59,7 +59,7 @@ static RULES: &[Rule] = &[
 ];
 
 impl NodeConfig {
-    /// Returns the settings that weaken a default. The profile's entry stands for the keys that it sets.
+    /// Returns the settings that weaken a default or need a decision. The profile's entry stands for the keys that it sets.
     pub fn advice(&self) -> Vec<Report> {
         let profile = self.security.profile;
         let is_implied = |key| profile == Profile::Compatible && profile.sets(key);
@@ -69,6 +69,7 @@ impl NodeConfig {
             .map(|rule| format!("{}: {}", rule.key, rule.effect))
             .chain(self.advice_for_tenants())
             .map(|detail| Report::new(&DEFAULT_WEAKENED, detail))
+            .chain(self.undecided_providers())
             .collect()
     }
 
@@ -99,7 +100,8 @@ impl NodeConfig {
         if has_own_names && !self.sessions.commands_off.contains(&REGISTER) {
             tenant
                 .and_then(|tenant| tenant.registration)
-                .unwrap_or(accounts.registration)
+                .or(accounts.registration)
+                .unwrap_or(Registration::Invitation)
         } else {
             Registration::Closed
         }

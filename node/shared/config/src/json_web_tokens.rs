@@ -72,8 +72,9 @@ pub struct JsonWebTokens {
     pub revocable: bool,
     /// Creates missing accounts on first login.
     pub create_accounts: bool,
-    /// Lets clients register accounts with a password although an issuer is set. Anyone can then use the name
-    /// of one of the issuer's users until that user first logs in.
+    /// Lets clients register accounts with a password although an issuer is set, on the terms of
+    /// `accounts.registration`. They can then use the name of one of the issuer's users until that user first
+    /// logs in.
     pub allow_registration: bool,
     /// Keeps an account's existing password valid after a JWT login or a sign-on. By default, the login locks
     /// the password and ends the account's other sessions, unless an administrator set the password while an

@@ -8,6 +8,7 @@
 
 mod accounts;
 mod admin;
+mod admission;
 mod advice;
 mod attachments;
 mod backup;
@@ -62,6 +63,7 @@ pub use admin::{
     ADMIN_TOKEN_PREFIX, Admin, AdminToken, Administrators, ConsoleUser, FIRST_ADMINISTRATOR, Role,
     is_administrator_name,
 };
+pub use admission::Admission;
 pub use attachments::{Attachments, S3, S3Checksum, S3Credentials};
 pub use backup::{Backup, is_backup_name};
 pub use calls::Calls;

@@ -42,7 +42,7 @@ static PROTECTIONS: [Protection; 20] = [
         config.security.profile != Profile::Compatible
     }),
     protection(5, "accounts.registration", "\"open\"", |config| {
-        config.accounts.registration != Registration::Open
+        config.accounts.registration != Some(Registration::Open)
     }),
     protection(6, "accounts.users", "\"own\"", |config| {
         config.accounts.users != Users::Own

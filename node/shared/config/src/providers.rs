@@ -55,8 +55,10 @@ pub struct Provider {
     pub show_deactivated: bool,
     /// Claims that a user must have, each with one of the listed values.
     pub required_claims: RequiredClaims,
-    /// Creates an account at a user's first sign-on.
-    pub create_accounts: bool,
+    /// Creates an account at a user's first sign-on. If unset, it is true only with `required_claims`, because
+    /// a provider may have users whom the administrator does not know.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub create_accounts: Option<bool>,
     /// Gives a user whose account was deleted a new, empty one.
     pub return_after_deletion: bool,
     /// Lifetime of a sign-on, in seconds.
@@ -92,7 +94,7 @@ impl Default for Provider {
             handle_claim: String::new(),
             show_deactivated: false,
             required_claims: RequiredClaims::new(),
-            create_accounts: true,
+            create_accounts: None,
             return_after_deletion: true,
             lifetime_seconds: 90 * 86_400,
             recheck_seconds: 240,

@@ -64,15 +64,16 @@ fn rendered_configuration_is_valid() {
     assert!(!config.telemetry.log_json);
     let registrations = config.limits.registrations_per_address_per_minute;
     assert_eq!(registrations, 0, "everybody has one address");
+    assert_eq!(config.admission(""), tim_config::Admission::LocalOrInvitation);
 }
 
 #[test]
-fn public_cluster_keeps_the_registration_rate_limit() {
+fn public_cluster_needs_codes_and_keeps_the_registration_rate_limit() {
     let lifts_limit = |is_public| {
         let cluster = for_this_machine(&cluster(), is_public);
-        cluster.spec.config.inline.contains_key("limits")
+        ["accounts", "limits"].map(|section| cluster.spec.config.inline.contains_key(section))
     };
-    assert!(lifts_limit(false) && !lifts_limit(true));
+    assert_eq!([false, true].map(lifts_limit), [[true; 2], [false; 2]]);
     for (key, value) in [
         ("security.profile", json!("public")),
         ("security", json!({"profile": "public"})),

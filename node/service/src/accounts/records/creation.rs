@@ -48,7 +48,7 @@ impl Records {
             .replication
             .replicating()
             .is_some_and(DataCenters::admits_clients);
-        let clients_register = self.needs_invitation_code(domain).is_ok();
+        let clients_register = self.needs_invitation_code(domain, false).is_ok();
         if !is_active || clients_register {
             return self.create_account(account).await;
         }

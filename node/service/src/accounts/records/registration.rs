@@ -1,15 +1,19 @@
-//! Decides from the configuration whether clients may register.
+//! Turns the terms of [`tim_config::Admission`] into the response to a client's registration.
 
 use super::Records;
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
 use tim_catalogue::protocol::REGISTRATION_CLOSED;
-use tim_config::{JsonWebTokens, Registration};
+use tim_config::{Admission, JsonWebTokens};
 use tim_wire::ErrorCode;
 
 /// Clients could take the names of an issuer's users.
 fn allows_registration(jwt: &JsonWebTokens) -> bool {
     jwt.issuer.is_empty() || jwt.allow_registration
+}
+
+fn closed(detail: String) -> Error {
+    Error::refused(ErrorCode::Interface, &REGISTRATION_CLOSED, detail)
 }
 
 impl Records {
@@ -26,26 +30,24 @@ impl Records {
     }
 
     /// Returns whether a client needs an invitation code to register in a domain. Fails if clients cannot
-    /// register there.
-    pub fn needs_invitation_code(&self, domain: &str) -> Result<bool, Error> {
+    /// register there. `is_local` is whether the client runs on the node's machine.
+    pub fn needs_invitation_code(&self, domain: &str, is_local: bool) -> Result<bool, Error> {
         let config = &self.runtime.config;
         self.users.refuse_changes()?;
         require_listed(config, domain)?;
-        if !allows_registration(config.own_issuer(domain).unwrap_or(&config.accounts.jwt)) {
-            return Err(Error::RegistrationDisabled);
-        }
-        let own = config.tenants.find(domain).and_then(|entry| entry.registration);
-        match own.unwrap_or(config.accounts.registration) {
-            Registration::Open => Ok(false),
-            Registration::Invitation => Ok(true),
-            Registration::Closed => Err(Error::refused(
-                ErrorCode::Interface,
-                &REGISTRATION_CLOSED,
-                format!(
-                    "registration is closed ({}): ask an administrator for an account",
-                    own.map_or("accounts.registration", |_| "tenants.list.registration")
-                ),
-            )),
+        match config.admission(domain) {
+            Admission::Open => Ok(false),
+            Admission::LocalOrInvitation => Ok(!is_local),
+            Admission::Invitation => Ok(true),
+            Admission::Closed(key) => Err(closed(format!(
+                "registration is closed ({key}): ask an administrator for an account"
+            ))),
+            Admission::ClosedByDefault(key) => Err(closed(format!(
+                "registration is closed because {key} decides who the users are: log in that way, \
+                 or ask an administrator for an account or to set accounts.registration"
+            ))),
+            Admission::Issuer => Err(Error::RegistrationDisabled),
+            Admission::External => Err(Error::ManagedExternally),
         }
     }
 }

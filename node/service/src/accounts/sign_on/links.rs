@@ -31,12 +31,13 @@ struct Linked {
 }
 
 fn no_account(provider: &Provider) -> Failure {
-    Failure::of_setting(
-        Kind::NotAllowed,
-        &provider.config,
-        "create_accounts",
-        "the user has no account here",
-    )
+    let detail = if provider.config.is_undecided() {
+        "the user has no account here, and none is created until the provider has required_claims, \
+         or create_accounts = true to admit all its users"
+    } else {
+        "the user has no account here"
+    };
+    Failure::of_setting(Kind::NotAllowed, &provider.config, "create_accounts", detail)
 }
 
 /// The links between providers' users and accounts.
@@ -128,7 +129,8 @@ impl Links {
         if !self.admit_person(&account, identity, person).await? {
             return Err(Failure::of_another_user(&identity.claim));
         }
-        let creates = provider.config.create_accounts;
+        // The account exists, so an undecided provider admits it too.
+        let creates = provider.config.create_accounts != Some(false);
         let keeps_passwords = self.issuer_accounts.keeps_passwords(&identity.domain);
         if known.is_some()
             && !self
@@ -177,15 +179,12 @@ impl Links {
             {
                 continue;
             }
+            let creates = config.creates_accounts() || (config.is_undecided() && access.is_some());
             let is_usable = match self.issuers.of(&config.tenant).filter(|_| provider.jwt.is_some()) {
-                Some(tokens) => {
-                    self.issuer_accounts
-                        .open_for_jwt(tokens, &name, config.create_accounts)
-                        .await?
-                }
+                Some(tokens) => self.issuer_accounts.open_for_jwt(tokens, &name, creates).await?,
                 None => {
                     self.issuer_accounts
-                        .open_account(&name, config.create_accounts, keeps_passwords)
+                        .open_account(&name, creates, keeps_passwords)
                         .await?
                 }
             };

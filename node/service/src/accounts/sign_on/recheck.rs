@@ -114,7 +114,7 @@ impl SignOn {
             state.expires_ms = state.expires_ms.min(state.trusted_until_ms());
         }
         let is_removed = self.users.are_external()
-            && !provider.config.create_accounts
+            && provider.config.create_accounts == Some(false)
             && !self.records.exists(account).await?;
         Ok((!is_removed && state.expires_ms > clock::wall_ms()).then_some(state))
     }

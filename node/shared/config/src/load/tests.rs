@@ -80,7 +80,7 @@ fn profile_lies_below_every_source_and_leaves_account_ids_alone() {
     assert_eq!(from_file.attachments.total_bytes_max, 0);
     assert_eq!(from_file.mailboxes.tokens_per_day, 3);
     let accounts = crate::Accounts {
-        registration: crate::Registration::Invitation,
+        registration: Some(crate::Registration::Invitation),
         ..crate::Accounts::default()
     };
     assert_eq!(from_file.accounts, accounts);
