@@ -38,11 +38,14 @@ static PROTECTIONS: [Protection; 20] = [
     protection(3, "tenants.listed_only", "false", |config| {
         config.tenants.listed_only
     }),
-    protection(4, "security.profile", "\"compatible\"", |config| {
-        config.security.profile != Profile::Compatible
+    protection(4, "security.profile", "\"standard\"", |config| {
+        matches!(config.security.profile, Profile::Public | Profile::App)
     }),
-    protection(5, "accounts.registration", "\"open\"", |config| {
-        config.accounts.registration != Some(Registration::Open)
+    // Only a mode that is stricter than the profile's protects anything.
+    protection(5, "accounts.registration", "\"invitation\"", |config| {
+        let mode = config.accounts.registration;
+        let is_compatible = config.security.profile == Profile::Compatible;
+        mode == Some(Registration::Closed) || (is_compatible && mode == Some(Registration::Invitation))
     }),
     protection(6, "accounts.users", "\"own\"", |config| {
         config.accounts.users != Users::Own
@@ -183,9 +186,13 @@ mod tests {
 
     /// Starts with each configuration in turn, and returns the last record.
     fn run(texts: &[&str]) -> Result<BTreeSet<u16>, String> {
+        run_on(BTreeSet::new(), texts)
+    }
+
+    fn run_on(first: BTreeSet<u16>, texts: &[&str]) -> Result<BTreeSet<u16>, String> {
         let directory = tempfile::tempdir().unwrap();
         let files = [directory.path().join("node.toml")];
-        texts.iter().try_fold(BTreeSet::new(), |recorded, text| {
+        texts.iter().try_fold(first, |recorded, text| {
             std::fs::write(&files[0], text).unwrap();
             crate::merge(&files, &[].into()).unwrap().protections(&recorded)
         })
@@ -198,14 +205,41 @@ mod tests {
         assert_eq!(values.split(' ').count(), PROTECTIONS.len());
         for ((Protection { key, off, .. }, on), number) in PROTECTIONS.iter().zip(values.split(' ')).zip(2..)
         {
-            assert_eq!(
-                toml::from_str::<NodeConfig>(&format!("{key} = {off}")).unwrap(),
-                NodeConfig::default()
-            );
+            let mut written: NodeConfig = toml::from_str(&format!("{key} = {off}")).unwrap();
+            // This is what the unset key amounts to.
+            written
+                .accounts
+                .registration
+                .take_if(|mode| *mode == Registration::Invitation);
+            assert_eq!(written, NodeConfig::default());
             let [on, turned_off] = [on, *off].map(|value| format!("{LIMITED}\n{key} = {value}"));
             assert_eq!(run(&[&on, &on]), Ok([number].into()), "{key}");
             assert_eq!(run(&[&on, LIMITED]), Err(format!("{key} (off: {off})")));
             assert_eq!(run(&[&on, &turned_off, LIMITED]), Ok([].into()), "{key}");
+        }
+    }
+
+    #[test]
+    fn only_settings_that_are_stricter_than_the_defaults_are_recorded() {
+        let compatible = "security.profile = 'compatible'";
+        let invitation = "accounts.registration = 'invitation'";
+        let standard = "security.profile = 'standard'";
+        for text in [compatible, standard, invitation, "accounts.registration = 'open'"] {
+            assert_eq!(run(&["", text]), Ok([].into()), "{text}");
+            assert_eq!(run(&[text, ""]), Ok([].into()), "{text}");
+        }
+        assert!(run(&[&format!("{compatible}\n{invitation}"), compatible]).is_err());
+    }
+
+    #[test]
+    fn record_of_the_release_with_open_defaults_accepts_its_configuration() {
+        for (text, recorded) in [
+            ("security.profile = 'public'", 4),
+            ("security.profile = 'app'", 4),
+            ("accounts.registration = 'invitation'", 5),
+            ("accounts.registration = 'closed'", 5),
+        ] {
+            assert!(run_on([recorded].into(), &[text, text]).is_ok(), "{text}");
         }
     }
 
@@ -226,14 +260,15 @@ mod tests {
 
     #[test]
     fn tenant_never_falls_back_to_open_registration() {
-        let on = "tenants.enabled = true\n";
+        let tenants = "tenants.enabled = true\n";
+        let on = &format!("{tenants}accounts.registration = 'open'\n");
         let bank = |keys: &str| format!("{on}[[tenants.list]]\ndomain = 'bank'\n{keys}");
         for closed in [bank("registration = 'closed'"), bank("jwt.issuer = 'i'")] {
             assert!(run(&[&closed, &bank("")]).unwrap_err().contains("\"bank\""));
             assert!(run(&[&closed, on]).unwrap_err().contains("tenants.list"));
             assert!(run(&[&closed, &bank("registration = 'open'"), on]).is_ok());
             assert!(run(&[&closed, &format!("{on}tenants.listed_only = true")]).is_ok());
-            assert!(run(&[&closed, &format!("{on}security.profile = 'public'")]).is_ok());
+            assert!(run(&[&closed, tenants]).is_ok());
         }
     }
 }
