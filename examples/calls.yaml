@@ -14,9 +14,6 @@ spec:
     turn:
       urls: ["turn:turn.example.org:3478", "turn:turn.example.org:3478?transport=tcp"]
       secretRef: {name: chat-turn, key: secret}
-  config:
-    inline:
-      sessions: {per_account_max: 5} # a call rings on all connected devices
 ---
 apiVersion: v1
 kind: ConfigMap

@@ -21,8 +21,3 @@ spec:
     layout:
     - {from: 0, database: d0}
     - {from: 262144, database: d1}
-  config:
-    inline:
-      sessions: {per_account_max: 10} # The default is one session per account, as in upstream tim.
-      rooms: {invitations_need_consent: true} # Otherwise any account can reach any other by adding it to a room.
-      directory: {enabled: true} # Every account can list and search display names and open rooms.

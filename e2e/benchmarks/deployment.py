@@ -114,6 +114,8 @@ def manifest(shape: Shape, dsns: list[str]) -> str:
     names = [f"d{number}" for number in range(len(dsns))]
     layout = [{"from": SLOTS * n // shape.databases, "database": names[n]} for n in range(shape.databases)]
     config: Figures = {
+        # The workloads register their users from one address, fill rooms without consent and exceed daily budgets.
+        "security": {"profile": "compatible"},
         "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
         "limits": {"session_requests_per_second": 0, "account_requests_per_second": 0},
     }

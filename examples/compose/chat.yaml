@@ -8,10 +8,6 @@ spec:
   databases:
   - name: d0
     dsnSecretRef: {name: chat-d0, key: dsn}
-  config:
-    inline:
-      sessions: {per_account_max: 10} # The default is one session per account, as in upstream tim.
-      rooms: {invitations_need_consent: true} # Otherwise any account can reach any other by adding it to a room.
 ---
 apiVersion: v1
 kind: Secret

@@ -18,7 +18,5 @@ spec:
       clientUrl: wss://chat.example:443/tim
   config:
     inline:
-      security: {profile: public} # Invitation codes, storage limits and lower rate limits.
-      accounts: {ids: keyed} # Only for a new host: it cannot be changed once an account exists.
+      security: {profile: public} # Bounds the storage of each account, and of all attachments.
       chat_page: {name: Example chat, demo: false} # Also logo_file and accent_color: docs/clients/chat-page.md
-      sessions: {per_account_max: 10}

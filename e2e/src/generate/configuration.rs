@@ -21,7 +21,7 @@ pub(super) fn render() -> String {
     let mut page = page_head(
         "Node configuration",
         "A node applies its defaults, then those of \
-         [`security.profile`](../how-to/secure.md#turn-on-the-public-profile), then each `--config` TOML file in order, then `TIM_<SECTION>__<KEY>` \
+         [`security.profile`](#security), then each `--config` TOML file in order, then `TIM_<SECTION>__<KEY>` \
          environment variables such as `TIM_STORAGE__CONNECTIONS_MAX=4`. Later sources override earlier ones. In a \
          TimCluster, set keys under `spec.config.inline`, or as TOML in the Secrets listed in \
          `spec.config.secretRefs`.\n\nA variable is read as the type of its key: text needs no quotes, lists are \

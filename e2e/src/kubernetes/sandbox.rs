@@ -133,20 +133,47 @@ impl Sandbox {
         run(program, &arguments, None).await
     }
 
-    /// Applies a file of the repository as a user does.
+    /// Applies a file of the repository, like [`Self::apply`].
     ///
     /// # Errors
     /// The API server refuses.
     pub async fn apply_file(&self, path: &str) -> anyhow::Result<()> {
-        self.kubectl(&["apply", "--filename", path]).await.map(drop)
+        let yaml = std::fs::read_to_string(super::repository_root().join(path))?;
+        self.apply(&yaml).await
     }
 
-    /// Applies YAML.
+    /// Applies YAML. Its TimClusters get the compatible profile, because the tests register many users from one
+    /// address, without invitation codes.
     ///
     /// # Errors
     /// The API server refuses.
     pub async fn apply(&self, yaml: &str) -> anyhow::Result<()> {
         let arguments = ["--namespace", &self.namespace, "apply", "--filename", "-"];
-        expect("kubectl", &arguments, Some(yaml)).await.map(drop)
+        let yaml = Vec::from_iter(yaml.split(SEPARATOR).map(with_compatible_profile)).join(SEPARATOR);
+        expect("kubectl", &arguments, Some(&yaml)).await.map(drop)
     }
+}
+
+/// Separates the documents of a YAML stream.
+const SEPARATOR: &str = "\n---\n";
+
+/// Returns any other document unchanged, and also a TimCluster that sets a profile or has a malformed spec.
+fn with_compatible_profile(document: &str) -> String {
+    let changed = || {
+        let mut object: serde_json::Value = serde_yaml::from_str(document).ok()?;
+        if object["kind"] != "TimCluster" {
+            return None;
+        }
+        let mut fields = object.get_mut("spec")?.as_object_mut()?;
+        for name in ["config", "inline"] {
+            let field = fields.entry(name).or_insert_with(|| serde_json::json!({}));
+            fields = field.as_object_mut()?;
+        }
+        if fields.keys().any(|key| key.starts_with("security")) {
+            return None;
+        }
+        fields.insert("security.profile".to_owned(), "compatible".into());
+        serde_yaml::to_string(&object).ok()
+    };
+    changed().unwrap_or_else(|| document.to_owned())
 }

@@ -39,7 +39,7 @@ impl Cluster {
         }
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/own-databases.yaml` unchanged, and waits for three
+    /// Applies `examples/postgresql.yaml` and `examples/own-databases.yaml`, and waits for three
     /// serving nodes.
     ///
     /// # Errors
@@ -50,18 +50,13 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Applies `examples/postgresql.yaml` and `examples/own-databases.yaml` unchanged, without waiting.
+    /// Applies `examples/postgresql.yaml` and `examples/own-databases.yaml`, without waiting.
     ///
     /// # Errors
     /// The API server refuses.
     pub async fn apply_examples(sandbox: &Sandbox) -> anyhow::Result<Self> {
-        sandbox
-            .kubectl(&[
-                "apply",
-                "--filename=examples/postgresql.yaml",
-                "--filename=examples/own-databases.yaml",
-            ])
-            .await?;
+        sandbox.apply_file("examples/postgresql.yaml").await?;
+        sandbox.apply_file("examples/own-databases.yaml").await?;
         Ok(Self::of(sandbox, "chat"))
     }
 

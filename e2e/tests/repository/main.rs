@@ -6,6 +6,7 @@ mod checkout;
 mod compiler_wrapper;
 mod effects;
 mod error_codes;
+mod first_manifest;
 mod generated_files;
 mod images;
 mod install_script;

@@ -123,7 +123,7 @@ impl Trial<'_> {
             (
                 json!({"config": inline}),
                 "sessions.per_account_max",
-                json!({"config": null}),
+                json!({"config": {"inline": {"sessions": null}}}),
             ),
             (
                 json!({"pod": resources}),

@@ -50,6 +50,7 @@ impl Node {
             "presence": {"redis": {"urlSecretRef": {"name": "redis"}}},
             "listeners": [{"name": "client", "port": free_port()?}, {"name": "admin", "port": free_port()?}],
             "config": {"inline": {
+                "security": {"profile": "compatible"},
                 "accounts": {"allow_non_friend_messages": true, "passwords": {"memory_kib": 64, "iterations": 1}},
                 "sessions": {"confirm_timeout_millis": 500, "commands_off": [HISTORY_COMMAND]},
                 "mailboxes": {"total_bytes_max": 1_000_000_000},

@@ -82,11 +82,13 @@ impl Place {
         Self { folder }
     }
 
-    /// Creates a directory with the example manifest as `chat.yaml`.
+    /// Creates a directory with the example manifest as `chat.yaml`. It ends with `config.inline`, to which tests
+    /// append keys.
     pub(crate) fn with_example() -> Self {
         let place = Self::empty();
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/own-databases.yaml");
-        std::fs::copy(example, place.file()).unwrap();
+        let inline = "  config:\n    inline:\n      directory: {enabled: true}\n";
+        std::fs::write(place.file(), std::fs::read_to_string(example).unwrap() + inline).unwrap();
         place
     }
 
