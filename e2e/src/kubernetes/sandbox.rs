@@ -11,6 +11,9 @@ use super::command::{Output, expect, kubectl, run};
 use super::evidence;
 use super::test_cluster::RESTRICTED;
 
+/// Separates the documents of a YAML stream.
+const SEPARATOR: &str = "\n---\n";
+
 #[derive(Clone)]
 pub struct Sandbox {
     pub surroundings: TestCluster,
@@ -153,9 +156,6 @@ impl Sandbox {
         expect("kubectl", &arguments, Some(&yaml)).await.map(drop)
     }
 }
-
-/// Separates the documents of a YAML stream.
-const SEPARATOR: &str = "\n---\n";
 
 /// Returns any other document unchanged, and also a TimCluster that sets a profile or has a malformed spec.
 fn with_compatible_profile(document: &str) -> String {
