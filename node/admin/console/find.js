@@ -57,7 +57,7 @@ async function exactMatch(kind, { name = "", domain }) {
   if (mayBeId && (await call(route, { [kind === "rooms" ? "room" : "account"]: name }).catch(unlessUnknown)))
     return name;
   if (kind === "rooms") return undefined;
-  return (await call("GET /accounts", { name, domain }).catch(unlessUnknown))?.account;
+  return (await call("GET /accounts", { name, domain, selfRegistered: "true" }).catch(unlessUnknown))?.account;
 }
 
 /**

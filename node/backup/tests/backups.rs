@@ -23,6 +23,7 @@ use tim_backup::{
 use tim_blobs::Blobs;
 use tim_catalogue::Report;
 use tim_config::{Attachments, Backup, S3, S3Checksum};
+use tim_core::border::account::Provenance;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, MessageKey};
 use tim_core::map::{HomePlacement, PartitionMap};
 use tim_store::attachment::{self, Attachment, AttachmentState, Quota, object_name};
@@ -153,6 +154,7 @@ impl Site {
             created_ns: 1,
             profile: content(20),
             revoked_ms: 0,
+            provenance: Provenance::Unknown,
             name: None,
             domain: None,
         };

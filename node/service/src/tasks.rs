@@ -1,7 +1,7 @@
 //! The background tasks of the service layer.
 
 use crate::accounts::{
-    blocks, deletion, password_cache, revocation, rewind, sign_on, stale_cursors, token_sessions,
+    blocks, deletion, password_cache, revocation, rewind, sign_on, stale_cursors, token_sessions, unconfirmed,
 };
 use crate::{Service, attachments, presence, profiles, push, streamed, webhooks, withdrawal};
 use futures::future::BoxFuture;
@@ -57,6 +57,12 @@ pub fn list() -> Vec<Task> {
         Task::periodic("issuer key files", "Checks the key files of JWT issuers")
             .only_if(|service| service.accounts.issuers.has_files())
             .runs(|service| service.accounts.issuers.check_files(&service.runtime.health)),
+        Task::periodic(
+            "unconfirmed accounts",
+            "Finds declared accounts with old passwords",
+        )
+        .after(may_change_data)
+        .runs(|service| unconfirmed::follow(&service.accounts)),
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")
             .runs(|service| Arc::clone(service).measure_ceilings()),
         Task::periodic("offline sign-ons", "Checks offline users with their provider")

@@ -19,7 +19,8 @@ pub(super) use caller::{Admin, Needs, Operate, address, bearer, console_token, s
 pub use caller::{Caller, Read};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed, continue_trace};
-pub use references::{AccountRef, RoomRef};
+pub use references::AccountRef;
+pub(super) use references::RoomRef;
 pub use scope::{Bots, Scope, Tenants};
 pub use state::AdminState;
 pub(super) use tenant::Confinement;

@@ -13,6 +13,7 @@ use std::sync::{Arc, OnceLock};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
 use tim_node_service::Service;
+use tim_node_service::accounts::refuse_self_registered;
 use tim_node_service::names::{self, Ids, NAME_BYTES_MAX, PREFIX};
 use tim_store::AccountRow;
 
@@ -33,6 +34,15 @@ pub(crate) struct Names {
     /// Whether the URL has a name, or asks for names.
     are_in_url: bool,
     wanted: NamesWanted,
+}
+
+/// The result of resolving an account's name.
+#[derive(Debug)]
+pub(super) enum Named {
+    /// An account that no user has registered, that was deleted, or that an external user system may have.
+    Account(AccountId),
+    /// The name has no account. A user may register it at any moment, so nothing may go to its ID.
+    Free(AccountId),
 }
 
 /// Returns the name in `name:NAME`.
@@ -126,13 +136,9 @@ impl Names {
         Ok(Some(names::room_id(runtime, parse(field, text)?, domain)?))
     }
 
-    /// Takes each text with its field, and returns the IDs of those that are names. A name without an account
-    /// gets its ID too, so that it is treated like an unknown ID.
+    /// Takes each text with its field, and resolves those that are names. Fails if a user has registered one.
     #[crate::boxed]
-    pub(super) async fn accounts(
-        &self,
-        texts: &[(&str, &str)],
-    ) -> Result<BTreeMap<String, AccountId>, Problem> {
+    pub(super) async fn accounts(&self, texts: &[(&str, &str)]) -> Result<BTreeMap<String, Named>, Problem> {
         let mut texts = texts.to_vec();
         texts.retain(|(_, text)| text.starts_with(PREFIX));
         let mut resolved = BTreeMap::new();
@@ -147,8 +153,7 @@ impl Names {
             names.push(service.accounts.named(parse(field, text)?, domain)?);
         }
         let ids: Vec<AccountId> = names.iter().map(|name| name.id.clone()).collect();
-        let rows = service.runtime.databases.find_accounts(&ids).await;
-        let rows = rows.map_err(Problem::database)?;
+        let rows = service.accounts.records.current_rows(&ids).await?;
         let literals = self.existing_literals(&texts).await?;
         for (((field, text), name), row) in texts.into_iter().zip(names).zip(rows) {
             let is_literal = literals.iter().any(|literal| literal.as_str() == text);
@@ -161,8 +166,14 @@ impl Names {
                     return Err(Problem::field(field, observed));
                 }
                 Some(account) if !name.matches(account) => return Err(Problem::no_such_account()),
-                _ => {
-                    resolved.insert(text.to_owned(), name.id);
+                None if row == AccountRow::Missing && !service.accounts.users.are_external() => {
+                    resolved.insert(text.to_owned(), Named::Free(name.id));
+                }
+                found => {
+                    if let Some(account) = found {
+                        refuse_self_registered(account, &format!("{field} {text:?}"))?;
+                    }
+                    resolved.insert(text.to_owned(), Named::Account(name.id));
                 }
             }
         }

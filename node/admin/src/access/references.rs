@@ -5,6 +5,7 @@
 //! Each method takes the name of the field only for its error messages.
 
 use super::Caller;
+use super::names::Named;
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
 use serde::Deserialize;
@@ -23,7 +24,7 @@ pub struct AccountRef(pub(super) String);
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(examples("name:order-1001"))]
-pub struct RoomRef(String);
+pub(crate) struct RoomRef(String);
 
 /// The distinct recipients of a system message, sorted by ID.
 #[derive(Debug)]
@@ -42,14 +43,15 @@ pub(crate) struct Members {
     pub(crate) names: BTreeMap<AccountId, String>,
 }
 
-/// The IDs of some references that are names, by their text.
+/// The references that are names, by their text.
 #[derive(Debug, Default)]
-struct ResolvedNames(BTreeMap<String, AccountId>);
+struct ResolvedNames(BTreeMap<String, Named>);
 
 impl ResolvedNames {
     fn id(&self, field: &str, reference: &AccountRef) -> Result<AccountId, Problem> {
         match self.0.get(&reference.0) {
-            Some(id) => Ok(id.clone()),
+            Some(Named::Account(id)) => Ok(id.clone()),
+            Some(Named::Free(_)) => Err(Problem::no_such_account()),
             None => operations::account(field, &reference.0),
         }
     }
@@ -62,7 +64,7 @@ impl ResolvedNames {
 
 impl<N> Caller<N> {
     /// Returns the ID of an account. For a caller with a tenant, another tenant's account and a missing one
-    /// fail alike. For other callers, the account need not exist.
+    /// fail alike. For other callers, an ID need not have an account.
     #[crate::boxed]
     pub async fn account(&self, field: &str, reference: &AccountRef) -> Result<AccountId, Problem> {
         let names = self.resolve_names(&[(field, reference.0.as_str())]).await?;
@@ -142,10 +144,21 @@ impl<N> Caller<N> {
         references: &[AccountRef],
     ) -> Result<Recipients, Problem> {
         let names = self.resolve_list(field, references).await?;
-        let mut all = names.ids(field, references)?;
+        let mut all = Vec::with_capacity(references.len());
+        let mut free = BTreeSet::new();
+        for reference in references {
+            all.push(match names.0.get(&reference.0) {
+                Some(Named::Free(id)) => {
+                    free.insert(id.clone());
+                    id.clone()
+                }
+                _ => names.id(field, reference)?,
+            });
+        }
         all.sort();
         all.dedup();
-        let visible = self.visible(all.clone()).await?;
+        let mut visible = self.visible(all.clone()).await?;
+        visible.retain(|account| !free.contains(account));
         all.retain(|account| visible.binary_search(account).is_err());
         let missing = all.into_iter().map(String::from).collect();
         Ok(Recipients { visible, missing })
@@ -163,9 +176,19 @@ impl<N> Caller<N> {
             return Ok(Members::default());
         };
         let names = self.resolve_list(field, references).await?;
+        let mut texts = BTreeMap::new();
+        for (text, named) in &names.0 {
+            let Named::Account(id) = named else {
+                let observed = format!(
+                    "{text:?} has no account in the room's domain: declare it with PUT /accounts/name:NAME"
+                );
+                return Err(Problem::field(field, &observed));
+            };
+            texts.insert(id.clone(), text.clone());
+        }
         Ok(Members {
             ids: Some(names.ids(field, references)?),
-            names: names.0.into_iter().map(|(text, id)| (id, text)).collect(),
+            names: texts,
         })
     }
 
@@ -181,7 +204,7 @@ impl<N> Caller<N> {
         let mut mentions = Vec::with_capacity(references.len());
         for AccountRef(text) in references {
             mentions.push(match names.0.get(text) {
-                Some(id) => id.to_string(),
+                Some(Named::Account(id) | Named::Free(id)) => id.to_string(),
                 None => text.clone(),
             });
         }

@@ -4,7 +4,7 @@ use super::OrProblem;
 use super::body::{Body, Params, Path};
 use super::idempotency::{IdempotencyKey, Replay};
 use super::identifiers::AccountIdentifier;
-use super::lists::{self, AccountPage, NameOrPage};
+use super::lists::{self, AccountPage, AccountQuery};
 use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Operate, Read};
 use crate::operations;
 use crate::problem::Problem;
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_node_service::Error;
+use tim_node_service::accounts::refuse_self_registered;
 use tim_wire::TimUserBean;
 use tim_wire::extension::profile::{DEACTIVATED, HANDLE, NAME_LOCKED};
 use utoipa::ToSchema;
@@ -200,12 +201,13 @@ pub(super) async fn register(
 }
 
 /// Looks up an account ID by login name or, without `name`, lists the accounts that are not bots.
-#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", params(NameOrPage),
+#[utoipa::path(get, path = "/api/v1/accounts", tag = "accounts", params(AccountQuery),
     operation_id = "findAccount", responses((status = 200, description = "The account ID, or a page.", body = AccountOrPage), OrProblem))]
 pub(super) async fn find(
     caller: Caller<Read>,
-    Params(query): Params<NameOrPage>,
+    Params(query): Params<AccountQuery>,
 ) -> Result<Json<AccountOrPage>, Problem> {
+    let (may_be_registered, query) = query.split()?;
     let (name, query) = query.split()?;
     let Some(name) = name else {
         return Ok(Json(AccountOrPage::Page(lists::people(&caller, &query).await?)));
@@ -216,8 +218,13 @@ pub(super) async fn find(
         .read("find_account", operations::find(&caller.service, &name))
         .await?;
     // An account without a bound name matches a name of any domain.
-    let found = caller.visible(vec![found.id]).await?.pop();
-    let account = AccountIdentifier::from(&found.ok_or_else(Problem::no_such_account)?);
+    if caller.visible(vec![found.id.clone()]).await?.is_empty() {
+        return Err(Problem::no_such_account());
+    }
+    if !may_be_registered {
+        refuse_self_registered(&found, "name")?;
+    }
+    let account = AccountIdentifier::from(&found.id);
     Ok(Json(AccountOrPage::Account(Account { account })))
 }
 

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::{Declaration, RoomProfile};
 use tim_core::tenant::Tenant;
+use tim_node_service::accounts::Adoption;
 use tim_node_service::names::Change;
 use utoipa::{IntoParams, ToSchema};
 
@@ -26,6 +27,32 @@ const BATCH_MAX: usize = 1_000;
 pub(super) struct Namespace {
     /// The domain of the names. Default: the token's tenant, or else the default domain.
     domain: Option<String>,
+}
+
+/// The namespace of the names, and what happens to an account that a user has registered.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[into_params(parameter_in = Query)]
+pub(super) struct AccountOptions {
+    /// The domain of the names. Default: the token's tenant, or else the default domain.
+    domain: Option<String>,
+    /// Takes over an account that a user has registered, or whose password has an unknown origin: removes its
+    /// password, ends its sessions and revokes its credentials. Default: false, which refuses a registered one.
+    adopt: Option<bool>,
+    /// With `adopt`, leaves the account's password and sessions valid. Set it only if you have verified that
+    /// they are your user's. Default: false.
+    keep_password: Option<bool>,
+}
+
+impl AccountOptions {
+    fn adoption(&self) -> Result<Option<Adoption>, Problem> {
+        match (self.adopt.unwrap_or(false), self.keep_password.unwrap_or(false)) {
+            (false, false) => Ok(None),
+            (false, true) => Err(Problem::field("keepPassword", "needs adopt=true")),
+            (true, false) => Ok(Some(Adoption::RevokeAccess)),
+            (true, true) => Ok(Some(Adoption::KeepAccess)),
+        }
+    }
 }
 
 /// The effect of a declaration.
@@ -123,25 +150,27 @@ fn outcome(change: Change) -> (StatusCode, DeclarationResult) {
 /// Creates or updates the account of a backend's user.
 ///
 /// The name is the subject of the user's JWTs. A new account has no password. The fields of the body replace
-/// those of the profile, and the others stay as they are.
+/// those of the profile, and the others stay as they are. A name that a user has registered fails with 409,
+/// unless `adopt` is set.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}", tag = "accounts", operation_id = "declareAccount",
-    params(("account" = String, Path, description = "`name:` and your name for the user, 1 to 256 bytes.", example = "name:alice"), Namespace),
+    params(("account" = String, Path, description = "`name:` and your name for the user, 1 to 256 bytes.", example = "name:alice"), AccountOptions),
     request_body(content = Profile, example = json!({"nickname": "Alice"})),
     responses((status = 201, description = "The account is new.", body = DeclaredAccount),
         (status = 200, description = "The account existed.", body = DeclaredAccount), OrProblem))]
 pub(super) async fn account(
     caller: Caller<Admin>,
     Path(account): Path<String>,
-    Params(namespace): Params<Namespace>,
+    Params(options): Params<AccountOptions>,
     Body(profile): Body<Profile>,
 ) -> Result<(StatusCode, Json<DeclaredAccount>), Problem> {
     let service = Arc::clone(&caller.service);
     let name = names::parse("account", &account)?.to_owned();
-    let domain = namespace.domain.unwrap_or_default();
+    let adoption = options.adoption()?;
+    let domain = options.domain.unwrap_or_default();
     let id = service.accounts.named(&name, &domain)?.id;
     let wanted = vec![(name.clone(), profile.into())];
     let work = async move {
-        let declared = service.accounts.declare(&domain, wanted).await?.pop();
+        let declared = service.accounts.declare(&domain, wanted, adoption).await?.pop();
         Ok(declared.ok_or_else(Problem::no_such_account)??)
     };
     let (id, change) = caller.change("declare_account", &id, work).await?;
@@ -161,11 +190,11 @@ pub(super) async fn account(
 ///
 /// If the request fails, some may have been processed; repeat it.
 #[utoipa::path(put, path = "/api/v1/accounts", tag = "accounts", operation_id = "declareAccounts",
-    params(Namespace), request_body = AccountDeclarations,
+    params(AccountOptions), request_body = AccountDeclarations,
     responses((status = 200, description = "The result for each name.", body = DeclaredAccounts), OrProblem))]
 pub(super) async fn accounts(
     caller: Caller<Admin>,
-    Params(namespace): Params<Namespace>,
+    Params(options): Params<AccountOptions>,
     Body(given): Body<AccountDeclarations>,
 ) -> Result<Json<DeclaredAccounts>, Problem> {
     let count = given.accounts.len();
@@ -174,7 +203,8 @@ pub(super) async fn accounts(
         return Err(Problem::field("accounts", &observed));
     }
     let service = Arc::clone(&caller.service);
-    let domain = namespace.domain.unwrap_or_default();
+    let adoption = options.adoption()?;
+    let domain = options.domain.unwrap_or_default();
     let mut wanted = Vec::with_capacity(count);
     let mut ids = Vec::with_capacity(count);
     for (name, profile) in given.accounts {
@@ -184,7 +214,7 @@ pub(super) async fn accounts(
     }
     let work = async move {
         let all_names: Vec<String> = wanted.iter().map(|(name, _)| name.clone()).collect();
-        let results = service.accounts.declare(&domain, wanted).await?;
+        let results = service.accounts.declare(&domain, wanted, adoption).await?;
         let mut summary = DeclaredAccounts::default();
         for (name, result) in all_names.into_iter().zip(results) {
             match result.map_err(Problem::from) {

@@ -8,12 +8,14 @@ use crate::access::{Caller, Read};
 use crate::problem::Problem;
 use axum::Json;
 use serde::{Deserialize, Serialize};
+use tim_core::border::account::Provenance;
 use tim_core::border::account::profile::{display_name, is_unlisted};
 use tim_core::conversation::Room;
 use tim_core::name_search::{NameQuery, TEXT_BYTES_MAX};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_node_service::account_index::{ListedAccount, Selection};
+use tim_node_service::accounts::is_unconfirmed;
 use tim_node_service::profiles;
 use tim_store::account_index::Kind;
 use utoipa::{IntoParams, ToSchema};
@@ -40,7 +42,7 @@ pub(super) struct PageQuery {
 #[derive(Deserialize, ToSchema, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct NameOrPage {
-    /// The login name of an account, or the name of a declared or imported room.
+    /// The name of a declared or imported room.
     name: Option<String>,
     /// The tenant; empty for the default one. A list without it has all tenants.
     domain: Option<String>,
@@ -51,6 +53,38 @@ pub(super) struct NameOrPage {
     limit: Option<u32>,
     /// `next` of the previous page.
     after: Option<String>,
+}
+
+/// A login name to look up, or a page of accounts.
+#[derive(Deserialize, ToSchema, IntoParams)]
+#[serde(rename_all = "camelCase")]
+#[into_params(parameter_in = Query)]
+pub(super) struct AccountQuery {
+    /// The login name of an account.
+    name: Option<String>,
+    /// With `name`, also finds an account that a user has registered, and that may therefore belong to anyone.
+    /// Default: false, which fails with 409 for such an account.
+    self_registered: Option<bool>,
+    /// The tenant; empty for the default one. A list without it has all tenants.
+    domain: Option<String>,
+    /// Keeps those whose display name, handle or topic has words that start with these, and sorts each page
+    /// by name.
+    search: Option<String>,
+    /// Page size, 1 to 200. Default: 50.
+    limit: Option<u32>,
+    /// `next` of the previous page.
+    after: Option<String>,
+}
+
+/// Who created an account. `adopted` means that a backend or an issuer has taken it over since.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Creator {
+    User,
+    Administrator,
+    Issuer,
+    Import,
+    Adopted,
 }
 
 /// An account in a list. Login names are not stored, except for declared accounts.
@@ -77,6 +111,12 @@ pub(super) struct AccountItem {
     unlisted: Option<bool>,
     /// Creation time, in Unix milliseconds.
     created_unix_millis: i64,
+    /// Absent for an account that is older than feature level 8, or comes from an export.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_by: Option<Creator>,
+    /// Set if it is declared, and has a password of unknown origin.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unconfirmed: Option<bool>,
     /// The end of its block, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     blocked_until_unix_millis: Option<i64>,
@@ -135,6 +175,23 @@ pub(super) struct RoomPage {
     /// The `after` of the next page; absent on the last.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
+}
+
+impl AccountQuery {
+    /// Returns whether a self-registered account may be found, and the other parameters.
+    pub(super) fn split(self) -> Result<(bool, NameOrPage), Problem> {
+        if self.self_registered.is_some() && self.name.is_none() {
+            return Err(Problem::field("selfRegistered", "needs name"));
+        }
+        let rest = NameOrPage {
+            name: self.name,
+            domain: self.domain,
+            search: self.search,
+            limit: self.limit,
+            after: self.after,
+        };
+        Ok((self.self_registered == Some(true), rest))
+    }
 }
 
 impl NameOrPage {
@@ -199,6 +256,15 @@ impl From<ListedAccount> for AccountItem {
         let profile = profiles::profile(&listed.account);
         let attested = profiles::attested(&listed.account);
         Self {
+            created_by: match listed.account.provenance {
+                Provenance::Unknown => None,
+                Provenance::Import => Some(Creator::Import),
+                Provenance::Issuer => Some(Creator::Issuer),
+                Provenance::Administrator => Some(Creator::Administrator),
+                Provenance::Registration => Some(Creator::User),
+                Provenance::Adopted => Some(Creator::Adopted),
+            },
+            unconfirmed: is_unconfirmed(&listed.account).then_some(true),
             handle: attested.handle,
             deactivated: attested.is_deactivated.then_some(true),
             account: AccountIdentifier::from(&listed.account.id),

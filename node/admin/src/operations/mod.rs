@@ -54,7 +54,7 @@ pub(super) fn id_of(service: &Service, name: &str, domain: Option<&str>) -> Opti
     login_name(service, name, domain).map(|name| name.id)
 }
 
-/// Returns the ID of a login name. Fails if the ID belongs to another name, but not if it has no account.
+/// Returns the ID of a login name. Fails if it has no account, or if a user has registered it.
 pub(super) async fn resolve(
     service: &Service,
     name: &str,

@@ -206,12 +206,16 @@ async fn try_token(Call { caller, input }: Call) -> Result<Ack, Problem> {
     Ok(Ack::Token(account, token))
 }
 
-/// Returns the account with this ID, or else the ID of this login name in the domain, without checking that
-/// it exists. Published versions of tim 2.0 support only login names.
+/// Returns the account with this ID, or else the ID of this login name in the domain.
+/// Published versions of tim 2.0 support only login names.
 #[crate::boxed]
 async fn named(service: &Service, name: &str, domain: Option<&str>) -> Result<AccountId, Problem> {
     let is_login = operations::login_name(service, name, domain).is_some();
     match operations::account("name", name) {
+        // Where names are IDs, the text is a name too.
+        Ok(_) if is_login && !service.runtime.ids.derives_ids() => {
+            operations::resolve(service, name, domain).await
+        }
         Ok(account) if !is_login || service.accounts.records.exists(&account).await? => Ok(account),
         Err(problem) if !is_login => Err(problem),
         // Login names may be longer than ids.

@@ -7,6 +7,7 @@
 
 mod name;
 pub mod profile;
+mod provenance;
 #[cfg(test)]
 mod tests;
 
@@ -25,6 +26,7 @@ use crate::id::{AccountId, DataCenterNumber, DeviceClass};
 use crate::placement;
 
 pub use name::{NameBinding, NameDigest, record_domain};
+pub use provenance::Provenance;
 
 /// The end of the block on a name that was created twice: the last millisecond of the year 9999.
 /// Administrators' blocks end at whole seconds, so the value is unambiguous.
@@ -247,6 +249,9 @@ pub struct LiveAccount {
     /// The login domain, which is sent with the name binding and merges with it.
     #[serde(skip)]
     pub domain: Option<String>,
+    /// Who created it. It is sent after the domain.
+    #[serde(skip)]
+    pub provenance: Provenance,
 }
 
 impl std::fmt::Debug for LiveAccount {
@@ -326,6 +331,7 @@ impl LiveAccount {
             keys: self.keys.as_ref().max(other.keys.as_ref()).cloned(),
             name,
             domain: domain.clone(),
+            provenance: self.provenance.max(other.provenance),
         }
     }
 }
@@ -364,6 +370,7 @@ impl AccountRecord {
             keys: None,
             name: None,
             domain: None,
+            provenance: Provenance::Unknown,
         });
         Self { id, state }
     }
@@ -382,6 +389,15 @@ impl AccountRecord {
     pub fn with_domain(mut self, domain: Option<String>) -> Self {
         if let AccountState::Live(account) = &mut self.state {
             account.domain = domain;
+        }
+        self
+    }
+
+    /// Returns the record with this provenance.
+    #[must_use]
+    pub fn with_provenance(mut self, provenance: Provenance) -> Self {
+        if let AccountState::Live(account) = &mut self.state {
+            account.provenance = provenance;
         }
         self
     }
@@ -452,7 +468,7 @@ impl AccountRecord {
     }
 
     /// Encodes the fields that 0.2.0 lacks: the name binding, the devices' credentials and the domain, which
-    /// 0.3.0 ignores. Sign-ons come last. The result is empty if there are none.
+    /// 0.3.0 ignores. Sign-ons and the provenance come last. The result is empty if there are none.
     #[must_use]
     pub fn encode_additions(&self) -> Vec<u8> {
         let Some(account) = self.live() else {
@@ -460,10 +476,16 @@ impl AccountRecord {
         };
         let older = (account.name, &account.devices.credentials);
         let sign_ons = &account.devices.sign_ons;
-        if !sign_ons.is_empty() {
+        let has_provenance = account.provenance != Provenance::Unknown;
+        if has_provenance || !sign_ons.is_empty() {
             let domain = account.domain.as_deref();
             let fields = (older, domain.unwrap_or_default(), domain.is_some(), sign_ons);
-            return postcard::to_extend(&fields, Vec::new()).unwrap_or_default();
+            let encoded = if has_provenance {
+                postcard::to_extend(&(fields, account.provenance), Vec::new())
+            } else {
+                postcard::to_extend(&fields, Vec::new())
+            };
+            return encoded.unwrap_or_default();
         }
         match &account.domain {
             Some(domain) => postcard::to_extend(&(older, domain), Vec::new()).unwrap_or_default(),
@@ -487,10 +509,13 @@ impl AccountRecord {
             (account.name, account.devices.credentials) = older;
             if !rest.is_empty() {
                 let (domain, rest) = postcard::take_from_bytes::<String>(rest).map_err(|_| invalid)?;
-                let (has_domain, sign_ons) = match rest {
-                    [] => (true, SignOns::default()),
-                    rest => postcard::from_bytes::<(bool, SignOns)>(rest).map_err(|_| invalid)?,
+                let ((has_domain, sign_ons), rest) = match rest {
+                    [] => ((true, SignOns::default()), rest),
+                    rest => postcard::take_from_bytes::<(bool, SignOns)>(rest).map_err(|_| invalid)?,
                 };
+                if !rest.is_empty() {
+                    account.provenance = postcard::from_bytes(rest).map_err(|_| invalid)?;
+                }
                 account.domain = has_domain.then_some(domain);
                 account.devices.sign_ons = sign_ons;
             }

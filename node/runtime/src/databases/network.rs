@@ -4,6 +4,7 @@ use super::Databases;
 use super::forward::forward;
 use bytes::Bytes;
 use tim_catalogue::Report;
+use tim_core::border::account::Provenance;
 use tim_core::id::{AccountId, DatabaseName};
 use tim_federation::{Address, ClusterId, ClusterRecord, HostRecord, Signed};
 use tim_store::job::{KeyCursor, Scanned};
@@ -143,6 +144,7 @@ impl Databases {
                     created_ns: crate::clock::wall_ns(),
                     profile: Vec::new(),
                     revoked_ms: 0,
+                    provenance: Provenance::Unknown,
                     name: None,
                     domain: None,
                 };

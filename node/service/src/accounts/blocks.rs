@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::withdrawal;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::border::account::Provenance;
 use tim_core::id::{AccountId, NodeName};
 use tim_node_runtime::periodic::Periodic;
 use tim_node_runtime::{Runtime, clock};
@@ -109,7 +110,7 @@ async fn is_known(accounts: &Accounts, account: &AccountId) -> Result<bool, Bloc
     if is_elsewhere && replicates(&accounts.runtime) {
         // A block is replicated with its account's row. Rows without a password cannot conflict, so a block
         // need not wait for other data centres.
-        let row = records::without_password(account);
+        let row = records::without_password(&accounts.runtime, account, Provenance::Issuer);
         let created = accounts.runtime.databases.create_account(&row).await;
         created.map_err(BlockError::Database)?;
     }

@@ -5,6 +5,7 @@ use super::input::parameters;
 use super::records::is_bot;
 use super::{Accounts, verification};
 use crate::error::Error;
+use tim_core::border::account::Provenance;
 use tim_core::border::account::profile::{MAX_BYTES, differ};
 use tim_core::id::AccountId;
 use tim_node_runtime::clock;
@@ -47,6 +48,7 @@ impl Accounts {
             revoked_ms: 0,
             name: login.binding(),
             domain: login.domain().map(str::to_owned),
+            provenance: super::records::recorded(&self.runtime, Provenance::Administrator),
         };
         if self.records.create_account(&account).await? == Created::Exists {
             let found = self.runtime.databases.find_account(&account.id).await?;

@@ -6,6 +6,7 @@
 use super::input::CREDENTIAL_BYTES_MAX;
 use super::{LoginName, imported, passwords};
 use bytes::Bytes;
+use tim_core::border::account::Provenance;
 use tim_core::border::account::profile::{
     MAX_BYTES, declared_name, is_unlisted, unlisted, with_declared_name,
 };
@@ -167,7 +168,7 @@ impl Wanted {
         })
     }
 
-    pub(crate) fn new_account(&self, name: &LoginName, created_ns: i64) -> Account {
+    pub(crate) fn new_account(&self, name: &LoginName, created_ns: i64, provenance: Provenance) -> Account {
         let mut account = Account {
             id: name.id.clone(),
             password_hash: String::new(),
@@ -176,6 +177,7 @@ impl Wanted {
             revoked_ms: 0,
             name: name.binding(),
             domain: name.domain().map(str::to_owned),
+            provenance,
         };
         self.apply(&mut account);
         if self.is_unlisted {
@@ -258,9 +260,10 @@ mod tests {
     #[tokio::test]
     async fn account_follows_its_source_until_it_changes_here() {
         let name = login_name(&IdScheme::default(), "bob", "").unwrap();
-        let mut account = wanted("-8617911111022407800", "a", None)
-            .await
-            .new_account(&name, 1);
+        let mut account =
+            wanted("-8617911111022407800", "a", None)
+                .await
+                .new_account(&name, 1, Provenance::Import);
         let same = wanted("-8617911111022407800", "a", Some(&account)).await;
         let followed = same.apply(&mut account);
         assert_eq!((followed.is_changed, followed.kept), (false, None));

@@ -2,13 +2,15 @@
 //!
 //! A declaration writes only what differs from the stored account, so a repeat writes nothing.
 
-use super::records::{is_bot, without_password};
-use super::{Accounts, LoginName, jwt};
+use super::adoption::{Adoption, is_adoptable};
+use super::records::{is_bot, refuse_self_registered, without_password};
+use super::{Accounts, LoginName, jwt, unconfirmed};
 use crate::error::Error;
 use crate::names::Change;
 use crate::tenants::limits::require_listed;
 use futures::StreamExt as _;
 use tim_catalogue::administration::ACCOUNT_EXISTS;
+use tim_core::border::account::Provenance;
 use tim_core::border::account::profile::{self, MAX_BYTES};
 use tim_core::id::AccountId;
 use tim_store::{Account, AccountRow, Created};
@@ -39,12 +41,13 @@ impl Accounts {
     }
 
     /// Creates the missing accounts without passwords, and sets the profile fields that are given. The names
-    /// are distinct. Returns one result for each.
+    /// are distinct. Without `adoption`, a self-registered account is refused. Returns one result for each.
     #[crate::boxed]
     pub async fn declare(
         &self,
         domain: &str,
         accounts: Vec<(String, TimUserBean)>,
+        adoption: Option<Adoption>,
     ) -> Result<Vec<Declared>, Error> {
         self.users.refuse_changes()?;
         require_listed(&self.runtime.config, domain)?;
@@ -60,7 +63,7 @@ impl Accounts {
         }
         let mut declarations = Vec::with_capacity(all.len());
         for (wanted, row) in all.iter().zip(rows) {
-            declarations.push(self.declare_one(wanted, row));
+            declarations.push(self.declare_one(wanted, row, adoption));
         }
         let results = futures::stream::iter(declarations).buffered(WRITES_AT_ONCE);
         Ok(results.collect().await)
@@ -75,7 +78,7 @@ impl Accounts {
             profile: profile.clone(),
             name: name.binding(),
             domain: name.domain().map(str::to_owned),
-            ..without_password(&name.id)
+            ..without_password(&self.runtime, &name.id, Provenance::Administrator)
         };
         Ok(Wanted { name, profile, new })
     }
@@ -102,7 +105,7 @@ impl Accounts {
     }
 
     #[crate::boxed]
-    async fn declare_one(&self, wanted: &Wanted, row: AccountRow) -> Declared {
+    async fn declare_one(&self, wanted: &Wanted, row: AccountRow, adoption: Option<Adoption>) -> Declared {
         let Wanted { name, new, .. } = wanted;
         let id = &name.id;
         let found = match row {
@@ -130,11 +133,20 @@ impl Accounts {
         if is_foreign || !self.records.claim(name, &account).await? {
             return Err(conflict("another name has the same account ID"));
         }
+        let adoption = adoption.filter(|_| is_adoptable(&account));
+        match adoption {
+            Some(adoption) => self.adopt(id, adoption).await?,
+            None => refuse_self_registered(&account, "account")?,
+        }
         let after = profile::update(&account.profile, &wanted.profile, None);
         if after.is_some_and(|after| !profile::differ(&account.profile, &after)) {
-            return Ok((id.clone(), Change::Unchanged));
+            let change = adoption.map_or(Change::Unchanged, |_| Change::Updated);
+            return Ok((id.clone(), change));
         }
         self.profiles.update(id, &wanted.profile).await?;
+        if account.provenance == Provenance::Unknown && unconfirmed::has_password(&account) {
+            self.unconfirmed_changed.notify_one();
+        }
         Ok((id.clone(), Change::Updated))
     }
 }

@@ -44,6 +44,7 @@ mod verification;
 
 // Layer 3: login, registration, blocks and deletion.
 pub(crate) mod access;
+mod adoption;
 pub mod blocks;
 mod bots;
 pub mod declaration;
@@ -64,12 +65,15 @@ pub mod revocation;
 pub mod rewind;
 mod self_deletion;
 pub mod stale_cursors;
+pub(crate) mod unconfirmed;
 
+pub use adoption::Adoption;
 pub use devices::limits as device_limits;
 pub use inference::Inferred;
 pub use jwt::name_in_token;
 pub use parts::Accounts;
 pub use passwords::hash_once as hash_password;
-pub use records::LoginName;
+pub use records::{LoginName, refuse_self_registered};
 pub use requester::Requester;
+pub use unconfirmed::is_unconfirmed;
 pub use verification::Verified;

@@ -46,6 +46,8 @@ pub struct Accounts {
     pub endings: Arc<Endings>,
     pub replication: Arc<Replication>,
     pub records: Arc<Records>,
+    /// Notified when a declaration may have changed which accounts are unconfirmed.
+    pub(super) unconfirmed_changed: Notify,
     pub(crate) issuers: Arc<Issuers>,
     pub passwords: Arc<PasswordVerifier>,
     pub credentials: Arc<Credentials>,
@@ -220,6 +222,7 @@ impl Accounts {
             login_tokens,
             origins,
             find_rates: KeyedLimiter::default(),
+            unconfirmed_changed: Notify::new(),
         })
     }
 

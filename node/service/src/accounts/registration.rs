@@ -2,11 +2,13 @@
 
 use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::invitation_codes::CheckedCode;
+use super::records::{recorded, refuse_self_registered};
 use super::verification::credentials;
 use super::{Accounts, LoginName, Requester, imported, password_cache};
 use crate::error::Error;
 use std::net::IpAddr;
 use tim_catalogue::protocol::INVITATION_CODE_REQUIRED;
+use tim_core::border::account::Provenance;
 use tim_core::id::AccountId;
 use tim_core::invitation_code::CodeHash;
 use tim_node_runtime::clock;
@@ -92,6 +94,10 @@ impl Accounts {
         if self.records.has_row(&id).await? {
             return Err(Error::AccountExists);
         }
+        let provenance = match requester {
+            Requester::Administrator => Provenance::Administrator,
+            Requester::Client(_) => Provenance::Registration,
+        };
         let account = Account {
             id: id.clone(),
             password_hash: self.workers.hash(requester, password.to_owned()).await?,
@@ -100,6 +106,7 @@ impl Accounts {
             revoked_ms: 0,
             name: name.binding(),
             domain: name.domain().map(str::to_owned),
+            provenance: recorded(&self.runtime, provenance),
         };
         let created = match &code {
             Some(code) => self.create_invited(&account, code).await?,
@@ -145,6 +152,7 @@ impl Accounts {
             revoked_ms: 0,
             name: name.binding(),
             domain: name.domain().map(str::to_owned),
+            provenance: recorded(&self.runtime, Provenance::Import),
         };
         let created = self.records.create_account(&made).await?;
         if created == Created::Exists
@@ -160,6 +168,11 @@ impl Accounts {
             return Err(parameters(
                 "name: another name has the same account ID; choose a different one",
             ));
+        }
+        if created == Created::Exists
+            && let Some(existing) = self.runtime.databases.find_account(&made.id).await?
+        {
+            refuse_self_registered(&existing, "name")?;
         }
         Ok(created)
     }

@@ -119,6 +119,12 @@ pub(super) fn resolve_room(importer: &Importer, id: &Id) -> Result<RoomId, Strin
     RoomId::new(text).map_err(|error| error.to_string())
 }
 
+/// Fails if a user has registered the account, and so may not be the source's user of that name.
+pub(super) fn refuse_self_registered(field: &str, account: &Account) -> Result<(), String> {
+    records::refuse_self_registered(account, field)
+        .map_err(|error| format!("{error}; adopt it with PUT /api/v1/accounts/name:NAME?adopt=true"))
+}
+
 fn resolved<'a, T>(all: &'a BTreeMap<Id, Result<T, String>>, field: &str, id: &Id) -> Result<&'a T, Stop> {
     match all.get(id) {
         Some(Ok(found)) => Ok(found),
@@ -258,6 +264,11 @@ impl Resolver {
             ))),
             Some(Some(account)) if !name.matches(account) => {
                 Err(format!("{field}: another name has the same account ID; choose a different one").into())
+            }
+            // Upstream tim's numbers are checksums of names.
+            Some(Some(account)) if !matches!(id, Id::Text(_)) => {
+                refuse_self_registered(field, account)?;
+                Ok((name, known))
             }
             _ => Ok((name, known)),
         }

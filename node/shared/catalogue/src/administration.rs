@@ -202,4 +202,24 @@ causes! {
         remedy: "set tenants.enabled first, or delete single accounts",
         severity: Stays,
     }
+
+    NAME_SELF_REGISTERED = "TIM-A145" {
+        name: "name_self_registered",
+        reason: "NameSelfRegistered",
+        what: "A user has registered this name.",
+        why: "Whoever may register can choose any free name, so the account may not be that of the backend's user.",
+        meaning: "Nothing was sent or changed.",
+        remedy: "to take the account over and remove its password, send PUT /api/v1/accounts/name:NAME?adopt=true; to address that user, get the ID from GET /api/v1/accounts?name=NAME&selfRegistered=true",
+        severity: Stays,
+    }
+
+    ADOPTION_UNAVAILABLE = "TIM-A146" {
+        name: "adoption_unavailable",
+        reason: "AdoptionUnavailable",
+        what: "Accounts cannot be adopted below feature level 8.",
+        why: "A node or a data centre runs an older version, or upgrade.hold_feature_level is set.",
+        meaning: "Nothing was changed.",
+        remedy: "finish the upgrade, remove upgrade.hold_feature_level, and repeat the request",
+        severity: Stays,
+    }
 }

@@ -823,4 +823,14 @@ causes! {
         remedy: "set the provider's required_claims, or create_accounts to true to admit all its users, or to false to admit no new ones",
         severity: Stays,
     }
+
+    DECLARED_ACCOUNTS_UNCONFIRMED = "TIM-N270" {
+        name: "declared_accounts_unconfirmed",
+        reason: "DeclaredAccountsUnconfirmed",
+        what: "Declared accounts have a password of unknown origin.",
+        why: "They are older than feature level 8, or come from an export. A user may have registered such a name before the backend declared it.",
+        meaning: "This is advice, and does not affect health. Whoever has the password receives what the backend sends to that name.",
+        remedy: "GET /api/v1/accounts?names=true marks them as unconfirmed; declare each with ?adopt=true, which removes its password, and add keepPassword=true if it is your user's",
+        severity: Stays,
+    }
 }

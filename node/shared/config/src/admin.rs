@@ -96,6 +96,9 @@ pub struct Admin {
     /// Enables the tim 2.1 admin WebSocket `/tim`, where console users subscribe to presence events and
     /// publish to virtual rooms.
     pub tim_2_1_websocket: bool,
+    /// Whether the admin APIs of upstream tim issue a login token, or reset a password, by the login name of
+    /// an account that a user has registered. Anyone who may register can choose such a name.
+    pub tim_api_accepts_registered_names: bool,
     /// Maximum concurrent admin WebSocket connections. Further callers are asked to retry.
     pub websockets_max: u32,
     /// Rate limit on failed authentications per IP address, per minute. Above it, passwords and user-chosen
@@ -125,6 +128,7 @@ impl Default for Admin {
             revocations: Revocations::default(),
             tim_2_0_api: false,
             tim_2_1_websocket: false,
+            tim_api_accepts_registered_names: false,
             websockets_max: 64,
             failed_authentications_per_address_per_minute: 20,
             body_bytes_max: 128 << 10,

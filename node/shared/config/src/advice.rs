@@ -34,6 +34,11 @@ static RULES: &[Rule] = &[
         effect: "anyone can log in under any name",
     },
     Rule {
+        key: "admin.tim_api_accepts_registered_names",
+        applies: |config| config.admin.tim_api_accepts_registered_names,
+        effect: "a backend's login token can open an account that someone else has registered",
+    },
+    Rule {
         key: "limits.failed_logins_per_address_per_minute",
         applies: |config| config.limits.failed_logins_per_address_per_minute == 0,
         effect: "an address can guess passwords without a rate limit",
@@ -157,6 +162,7 @@ mod tests {
         let cases: &[&[(&str, &str)]] = &[
             &[open],
             &[("accounts.users", "anyone")],
+            &[("admin.tim_api_accepts_registered_names", "true")],
             &[("limits.failed_logins_per_address_per_minute", "0")],
             &[("limits.registrations_per_address_per_minute", "0"), open],
             &[("mailboxes.total_bytes_max", "0")],

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 /// The habits of upstream tim.
 const COMPATIBLE: &str = r#"
 accounts.registration = "open"
+admin.tim_api_accepts_registered_names = true
 limits.failed_logins_per_address_per_minute = 600
 limits.registrations_per_address_per_minute = 600
 mailboxes.bytes_max = 16777216 # 16 MiB

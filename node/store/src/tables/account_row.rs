@@ -3,7 +3,7 @@
 //! Changes involve other tables too, so they are in [`crate::account`].
 
 use serde::{Deserialize, Serialize};
-use tim_core::border::account::{NameBinding, Stamps};
+use tim_core::border::account::{NameBinding, Provenance, Stamps};
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::{self, SLOT_COUNT};
 
@@ -41,6 +41,8 @@ pub struct Account {
     pub name: Option<NameBinding>,
     /// The login domain, which is its tenant. `None` for the default domain, or if none has been recorded.
     pub domain: Option<String>,
+    /// Who created it. Writers pass it through [`Provenance::at`].
+    pub provenance: Provenance,
 }
 
 /// A value that rises whenever an account's access is revoked. A session or login token records the stamp
@@ -98,8 +100,8 @@ pub(crate) struct Stored {
 }
 
 /// The encrypted credential. `revoked_ms` follows it in rows that have been revoked; older nodes ignore those
-/// bytes. The stamps, the name binding and the domain come last. A node that does not know a field drops it
-/// when it rewrites the row.
+/// bytes. The stamps, the name binding, the domain and the provenance come last. A node that does not know a
+/// field drops it when it rewrites the row.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Credential {
     pub(crate) id: AccountId,
@@ -107,13 +109,14 @@ pub(crate) struct Credential {
     pub(crate) created_ns: i64,
 }
 
-/// The credential, `revoked_ms`, the stamps, the name binding and the domain.
+/// The credential, `revoked_ms`, the stamps, the name binding, the domain and the provenance.
 type CredentialFields = (
     Credential,
     i64,
     Option<Stamps>,
     Option<NameBinding>,
     Option<String>,
+    Provenance,
 );
 
 impl Credential {
@@ -124,6 +127,10 @@ impl Credential {
             created_ns: account.created_ns,
         };
         match (account.revoked_ms, stamps) {
+            (revoked_ms, stamps) if account.provenance != Provenance::Unknown => {
+                let added = (account.name, &account.domain, account.provenance);
+                postcard::to_stdvec(&(credential, revoked_ms, stamps, added))
+            }
             (revoked_ms, stamps) if account.domain.is_some() => {
                 postcard::to_stdvec(&(credential, revoked_ms, stamps, account.name, &account.domain))
             }
@@ -140,6 +147,7 @@ impl Credential {
         let mut fields = Fields(plain);
         Ok((
             fields.required()?,
+            fields.added()?,
             fields.added()?,
             fields.added()?,
             fields.added()?,
@@ -209,7 +217,8 @@ pub(crate) fn decode(
     key: &RowKey,
     (credential, profile, version): (Sealed, Sealed, i64),
 ) -> Result<Option<Stored>, StoreError> {
-    let Some((credential, revoked_ms, stamps, name, domain)) = decrypt_credential(database, key, credential)?
+    let Some((credential, revoked_ms, stamps, name, domain, provenance)) =
+        decrypt_credential(database, key, credential)?
     else {
         return Ok(None);
     };
@@ -226,6 +235,7 @@ pub(crate) fn decode(
         revoked_ms,
         name,
         domain,
+        provenance,
     };
     Ok(Some(Stored {
         account,
@@ -252,15 +262,18 @@ pub(crate) fn decode_without_profile(
     sealed: Vec<u8>,
 ) -> Result<Option<Account>, StoreError> {
     let fields = unless_damaged(decrypt_credential(database, key, sealed))?.flatten();
-    Ok(fields.map(|(credential, revoked_ms, _, name, domain)| Account {
-        id: credential.id,
-        password_hash: credential.password_hash,
-        created_ns: credential.created_ns,
-        profile: Vec::new(),
-        revoked_ms,
-        name,
-        domain,
-    }))
+    Ok(
+        fields.map(|(credential, revoked_ms, _, name, domain, provenance)| Account {
+            id: credential.id,
+            password_hash: credential.password_hash,
+            created_ns: credential.created_ns,
+            profile: Vec::new(),
+            revoked_ms,
+            name,
+            domain,
+            provenance,
+        }),
+    )
 }
 
 pub(crate) fn decrypt_credential(

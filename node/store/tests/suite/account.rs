@@ -1,5 +1,6 @@
 //! Accounts and login tokens.
 
+use tim_core::border::account::Provenance;
 use tim_store::{
     Account, AccountRow, Block, BlockCursor, BlockQuery, Created, TokenRow, account, block, token,
 };
@@ -30,6 +31,7 @@ fn alice() -> Account {
         created_ns: 42,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     }

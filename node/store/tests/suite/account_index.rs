@@ -5,6 +5,7 @@
 use std::ops::Range;
 use std::time::Instant;
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{RoomOperation, SentMessages};
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
@@ -36,6 +37,7 @@ fn numbered(number: usize, domain: &str) -> Account {
         created_ns: NOW_NS,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: Some(domain.to_owned()),
     }

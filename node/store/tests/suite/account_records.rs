@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use tim_core::account_keys::KeysUpdate;
 use tim_core::border::account::{
-    AccountRecord, AccountState, CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS, profile,
+    AccountRecord, AccountState, CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS, Provenance, profile,
 };
 use tim_core::border::registration::{Ballot, Reply, Request};
 use tim_core::border::sweep::Kind;
@@ -80,6 +80,7 @@ impl Site {
             created_ns,
             profile: Vec::new(),
             revoked_ms: 0,
+            provenance: Provenance::Unknown,
             name: None,
             domain: None,
         };

@@ -1,5 +1,6 @@
 //! Account deletion, step by step: only the rows that the policy keeps remain.
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{
     EntryKind, Operation, Relations, RoomBody, RoomMute, RoomOperation, SentMessages, Standing,
 };
@@ -41,6 +42,7 @@ pub(crate) fn made(id: &AccountId) -> Account {
         created_ns: 42,
         profile: b"what alice says of herself".to_vec(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     }

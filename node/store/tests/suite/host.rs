@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tim_core::account_keys::KeysUpdate;
+use tim_core::border::account::Provenance;
 use tim_core::id::AccountId;
 use tim_federation::{
     Address, ClusterId, ClusterRecord, Ed25519, Ed25519Key, HostRecord, KeyCertificate, Network, Record,
@@ -66,6 +67,7 @@ async fn create(database: &Database, id: &AccountId, password_hash: &str) {
         created_ns: 1,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

@@ -1,5 +1,6 @@
 //! The feature level in the databases, and rows that a newer version wrote.
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{ConversationOutcome, Operation, Refusal, SentMessages, Verdict};
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
@@ -204,6 +205,7 @@ async fn newer_account_is_an_error_and_is_not_overwritten(engine: Engine) {
         created_ns: NOW_NS,
         profile: b"profile".to_vec(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

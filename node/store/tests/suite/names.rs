@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use tim_core::border::account::profile;
+use tim_core::border::account::{Provenance, profile};
 use tim_core::conversation::SentMessages;
 use tim_core::id::Slot;
 use tim_core::name_search::{Bearer, NameQuery, terms};
@@ -84,6 +84,7 @@ impl Node {
             created_ns: NOW_NS,
             profile: nickname(name),
             revoked_ms: 0,
+            provenance: Provenance::Unknown,
             name: None,
             domain: None,
         };

@@ -16,6 +16,7 @@ mod report;
 mod rewind;
 mod rooms;
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{ConversationBatch, Operation};
 use tim_core::id::{AccountId, DeviceClass, Mid, Seq};
 use tim_store::explain::Explained;
@@ -252,6 +253,7 @@ async fn fill(database: &Database) -> Vec<Pair> {
                 created_ns: NOW_NS,
                 profile: Vec::new(),
                 revoked_ms: 0,
+                provenance: Provenance::Unknown,
                 name: None,
                 domain: None,
             };

@@ -1,5 +1,6 @@
 //! Push registrations, and the notices that commits leave for them.
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{Operation, SentMessages};
 use tim_core::device::{Constraints, DeviceList, Identity};
 use tim_core::id::{DeviceClass, Epoch, Seq};
@@ -159,6 +160,7 @@ async fn registration_ends_with_its_device_its_account_or_its_lifetime(engine: E
         created_ns: 1,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

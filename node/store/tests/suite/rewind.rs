@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use futures::future::join_all;
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{ConversationOutcome, Entry, Operation, Refusal, RoomOperation, Verdict};
 use tim_core::id::{AccountId, DeviceClass, Epoch, Seq, Slot};
 use tim_core::mailbox::MailboxId;
@@ -68,6 +69,7 @@ fn person(id: AccountId, password_hash: &str) -> Account {
         created_ns: NOW_NS,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tim_core::border::account::Provenance;
 use tim_store::keys::StorageKey;
 use tim_store::rotation::{self, KeyState, RotationStep};
 use tim_store::{
@@ -162,6 +163,7 @@ async fn retired_key_opens_no_row_and_is_refused_while_in_use(engine: Engine) {
         created_ns: NOW_NS,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{Operation, RoomOperation};
 use tim_core::id::{DeviceClass, Mid, Seq};
 use tim_store::ids::CursorId;
@@ -92,6 +93,7 @@ async fn database_dump_contains_no_plaintext(engine: Engine) {
         created_ns: 1,
         profile: CANARIES[4].as_bytes().to_vec(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

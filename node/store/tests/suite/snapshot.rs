@@ -1,6 +1,7 @@
 //! The copy for a joining data centre, and the digests of the sweep.
 
 use bytes::Bytes;
+use tim_core::border::account::Provenance;
 use tim_core::border::sweep::{BucketHashes, Digest, Kind, unmatched};
 use tim_core::conversation::{ConversationBatch, Entry, Operation, RoomOperation, SentMessages};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq, Slot};
@@ -87,6 +88,7 @@ impl Site {
             created_ns: NOW_NS,
             profile: Vec::new(),
             revoked_ms: 0,
+            provenance: Provenance::Unknown,
             name: None,
             domain: None,
         };

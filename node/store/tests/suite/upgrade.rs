@@ -24,6 +24,7 @@ use std::{fs, io};
 
 use futures::TryStreamExt as _;
 use sqlx::{Connection as _, Row as _};
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{Entry, RoomOperation, SentMessages, starting_cursor};
 use tim_core::id::{ConversationId, DeviceClass, NodeName, Seq};
 use tim_store::{
@@ -239,6 +240,7 @@ fn person(name: &str) -> Account {
         created_ns: NOW_NS,
         profile: name.as_bytes().to_vec(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     }

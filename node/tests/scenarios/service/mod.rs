@@ -18,6 +18,7 @@ use futures::FutureExt;
 use std::sync::Arc;
 use tim_config::AccountIds;
 use tim_config::NodeConfig;
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, DeviceClass, Mid, RoomId};
 use tim_node::{ConfigSource, Environment, Node};
@@ -68,6 +69,7 @@ async fn user(service: &Service, name: &str) -> Principal {
         created_ns: 0,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

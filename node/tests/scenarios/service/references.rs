@@ -70,7 +70,7 @@ async fn serve_test_route(service: &Arc<Service>, supervisor: &Supervisor) -> u1
 
 async fn declare(service: &Service, name: &str, domain: &str) -> String {
     let wanted = vec![(name.to_owned(), TimUserBean::default())];
-    let mut declared = service.accounts.declare(domain, wanted).await.unwrap();
+    let mut declared = service.accounts.declare(domain, wanted, None).await.unwrap();
     let (account, _) = declared.remove(0).unwrap();
     account.to_string()
 }

@@ -243,6 +243,26 @@ fn domain_follows_the_additions_that_older_versions_read() {
 }
 
 #[test]
+fn registration_survives_every_merge_until_it_is_adopted() {
+    let of = |provenance| created(1, "hash").with_provenance(provenance);
+    let registered = of(Provenance::Registration);
+    for (other, expected) in [
+        (Provenance::Unknown, &registered),
+        (Provenance::Import, &registered),
+        (Provenance::Issuer, &registered),
+        (Provenance::Administrator, &registered),
+        (Provenance::Adopted, &of(Provenance::Adopted)),
+    ] {
+        let sent = of(other);
+        let received =
+            AccountRecord::decode_with_additions(&sent.encode(), &sent.encode_additions()).unwrap();
+        assert_eq!(received, sent);
+        assert_eq!(registered.merge(&received), *expected);
+        assert_eq!(received.merge(&registered), *expected);
+    }
+}
+
+#[test]
 fn separate_creations_without_passwords_are_blocked_only_for_different_names() {
     let created = |created_ns, name| {
         AccountRecord::new(

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
-use tim_core::border::account::CredentialChange;
+use tim_core::border::account::{CredentialChange, Provenance};
 use tim_core::device::sign_on;
 use tim_core::id::AccountId;
 use tim_node_runtime::{Runtime, clock};
@@ -192,6 +192,9 @@ async fn update_lock(
         };
         account.password_hash = updated;
         if !keep_passwords {
+            if account.provenance == Provenance::Registration {
+                account.provenance = Provenance::Adopted;
+            }
             account.revoke_access(clock::wall_ms());
         }
         true

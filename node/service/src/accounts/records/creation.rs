@@ -1,15 +1,16 @@
 //! Chooses who must agree to a new account: a majority of the data centres, the registrar, or only this data
 //! centre.
 
-use super::Records;
+use super::{Records, recorded};
 use crate::accounts::replication::is_proposer;
 use crate::accounts::{LoginName, contested};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
 use tim_catalogue::node as causes;
+use tim_core::border::account::Provenance;
 use tim_core::id::AccountId;
-use tim_node_runtime::clock;
 use tim_node_runtime::datacenters::DataCenters;
+use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, Created};
 
 impl Records {
@@ -83,7 +84,7 @@ impl Records {
         let row = Account {
             name: name.binding(),
             domain: name.domain().map(str::to_owned),
-            ..without_password(account)
+            ..without_password(&self.runtime, account, Provenance::Issuer)
         };
         match self.create_proven(&row).await? {
             Created::New => Ok(true),
@@ -94,7 +95,11 @@ impl Records {
 }
 
 /// Returns a new account that no password matches.
-pub(in crate::accounts) fn without_password(id: &AccountId) -> Account {
+pub(in crate::accounts) fn without_password(
+    runtime: &Runtime,
+    id: &AccountId,
+    provenance: Provenance,
+) -> Account {
     Account {
         id: id.clone(),
         password_hash: String::new(),
@@ -103,5 +108,6 @@ pub(in crate::accounts) fn without_password(id: &AccountId) -> Account {
         revoked_ms: 0,
         name: None,
         domain: None,
+        provenance: recorded(runtime, provenance),
     }
 }

@@ -4,6 +4,7 @@ mod creation;
 mod domains;
 mod existence;
 mod names;
+mod provenance;
 mod registration;
 
 use super::addresses::{has_valid_owner, is_address};
@@ -15,6 +16,8 @@ use super::users::Users;
 use crate::error::Error;
 pub(super) use creation::without_password;
 pub use names::LoginName;
+pub(crate) use provenance::recorded;
+pub use provenance::refuse_self_registered;
 use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_node_runtime::Runtime;

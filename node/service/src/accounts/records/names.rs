@@ -3,7 +3,7 @@
 //! A derived ID is a CRC of the name, so anyone can compute other names with the same ID. Each account is
 //! therefore bound to one name, at its creation or at its first login, and does not exist for the others.
 
-use super::Records;
+use super::{Records, refuse_self_registered};
 use crate::error::Error;
 use sha2::{Digest as _, Sha256};
 use tim_core::border::account::{NameBinding, NameDigest, record_domain};
@@ -155,17 +155,25 @@ impl Records {
         }
     }
 
-    /// Returns the ID for a name that an administrator has supplied, and binds the name to its account if
-    /// that exists.
+    /// Returns the ID for a name that an admin API of upstream tim has received, and binds the name to its
+    /// account. Fails unless that exists, so that no later registration can take its place.
     #[crate::boxed]
     pub async fn resolve(&self, name: LoginName) -> Result<AccountId, Error> {
-        if name.digest.is_none() {
+        if name.digest.is_none() && self.users.are_external() {
             return Ok(name.id);
         }
         self.introduce(&name.id).await?;
-        match self.replication.find(&name.id).await? {
-            Some(account) if !self.claim(&name, &account).await? => Err(Error::NoSuchAccount),
-            _ => Ok(name.id),
+        let account = match self.replication.find(&name.id).await? {
+            Some(account) => account,
+            None if self.users.are_external() => return Ok(name.id),
+            None => return Err(Error::NoSuchAccount),
+        };
+        if !self.claim(&name, &account).await? {
+            return Err(Error::NoSuchAccount);
         }
+        if !self.runtime.config.admin.tim_api_accepts_registered_names {
+            refuse_self_registered(&account, "name")?;
+        }
+        Ok(name.id)
     }
 }

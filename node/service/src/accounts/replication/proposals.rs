@@ -13,6 +13,7 @@ pub(super) fn record_of(account: &Account) -> AccountRecord {
     AccountRecord::new(account.id.clone(), account.created_ns, hash, profile)
         .with_name(account.name)
         .with_domain(account.domain.clone())
+        .with_provenance(account.provenance)
 }
 
 pub(super) fn account_of(record: &AccountRecord) -> Result<Account, Report> {
@@ -26,6 +27,7 @@ pub(super) fn account_of(record: &AccountRecord) -> Result<Account, Report> {
         revoked_ms: 0,
         name: new.name,
         domain: new.domain.clone(),
+        provenance: new.provenance,
     })
 }
 

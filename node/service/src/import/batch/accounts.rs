@@ -1,11 +1,12 @@
 //! Checks the records of accounts.
 
 use super::{Batch, created_ns};
-use crate::accounts::LoginName;
 use crate::accounts::bulk::{self, DEACTIVATED_UNTIL_MS, Wanted};
-use crate::import::resolver::{Known, Stop};
+use crate::accounts::{LoginName, records};
+use crate::import::resolver::{Known, Stop, refuse_self_registered};
 use crate::names::NAME_BYTES_MAX;
 use crate::tenants::limits::require_listed;
+use tim_core::border::account::Provenance;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
 use tim_import_format::{Account, Id, Outcome};
@@ -44,7 +45,7 @@ impl Batch<'_> {
         }
         let Placed { name, tenant, .. } = placed;
         self.deleted_accounts
-            .push(Wanted::default().new_account(&name, 0));
+            .push(Wanted::default().new_account(&name, 0, Provenance::Import));
         self.result.outcomes[index] = Outcome::Created;
         self.define(index, format!("account:{}", name.id), Some(&tenant));
         self.resolver.departed.insert(name.id, Some(tenant));
@@ -83,6 +84,13 @@ impl Batch<'_> {
             .get(&name.id)
             .and_then(|known| known.account.clone());
         let created_ns = created_ns(record.created_at)?;
+        // The creation time identifies an account in an export of this cluster.
+        if let Some(other) = existing
+            .as_ref()
+            .filter(|account| account.created_ns != created_ns)
+        {
+            refuse_self_registered("account", other)?;
+        }
         let mut wanted = Wanted::new(&record, existing.as_ref()).await?;
         let domain = name
             .domain()
@@ -103,7 +111,12 @@ impl Batch<'_> {
         let block = self.wanted_block(&name.id, &record);
         let (account, outcome) = match existing {
             None => {
-                let account = wanted.new_account(&name, created_ns);
+                // An export does not say who has created its accounts.
+                let provenance = match record.id_rule {
+                    Some(_) => Provenance::Unknown,
+                    None => records::recorded(&self.importer.runtime, Provenance::Import),
+                };
+                let account = wanted.new_account(&name, created_ns, provenance);
                 self.new_accounts.push(account.clone());
                 self.new_blocks.extend(block);
                 (account, Outcome::Created)

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use tim_core::account_keys::KeysVersion;
-use tim_core::border::account::Stamps;
+use tim_core::border::account::{Provenance, Stamps};
 use tim_core::id::{AccountId, Slot};
 use tim_core::placement;
 
@@ -83,12 +83,13 @@ fn digest_of(
     classes: &HashMap<RowKey, Vec<u8>>,
     versions: &HashMap<RowKey, KeysVersion>,
 ) -> Result<AccountDigest, StoreError> {
-    let (id, summary, stamps) = if let Some((credential, _, stamps, ..)) =
+    let (id, summary, stamps) = if let Some((credential, _, stamps, .., provenance)) =
         account_row::decrypt_credential(database, &key, credential)?
     {
         let stamps = stamps.unwrap_or_else(|| Stamps::initial(credential.created_ns, 0));
         let mut summary = stamps.fingerprint();
         summary.extend(credential.password_hash.bytes());
+        summary.extend((provenance != Provenance::Unknown).then_some(provenance as u8));
         summary.extend(classes.get(&key).into_iter().flatten());
         let keys = versions.get(&key);
         summary.extend(

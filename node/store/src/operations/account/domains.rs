@@ -61,7 +61,7 @@ fn opened_domain(
     (credential, tombstone): (Sealed, Option<Sealed>),
 ) -> Result<Option<String>, StoreError> {
     match account_row::decrypt_credential(database, key, credential)? {
-        Some((.., domain)) => Ok(domain),
+        Some((.., domain, _)) => Ok(domain),
         None => Ok(tombstone_and_domain(database, key, tombstone.unwrap_or_default())?.1),
     }
 }
@@ -127,7 +127,7 @@ async fn scan_in(
         ))?
         .flatten();
         let (id, domain) = opened
-            .map(|(credential, .., domain)| (credential.id, domain))
+            .map(|(credential, .., domain, _)| (credential.id, domain))
             .unzip();
         scanned.push(ScannedAccount {
             position: AccountPosition { slot, key },

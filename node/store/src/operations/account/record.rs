@@ -412,6 +412,7 @@ async fn record_at(
         keys: keys_in(transaction, &id).await?.map(Box::new),
         name: stored.account.name,
         domain: stored.account.domain.clone(),
+        provenance: stored.account.provenance,
     });
     Ok(Some((AccountRecord { id, state }, Some(stored))))
 }
@@ -475,6 +476,7 @@ async fn write_merged(
         revoked_ms: 0,
         name: after.name,
         domain: after.domain.clone(),
+        provenance: after.provenance,
     };
     let (before, stored) = known.unzip();
     if let (Some(before), Some(stored)) = (before, &stored) {

@@ -1,5 +1,6 @@
 //! Rows are deleted, and created again, while their range is being copied.
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, Epoch, Term};
 use tim_core::map::HomePlacement;
@@ -104,6 +105,7 @@ async fn recreate(database: &Database, epoch: Epoch, id: &AccountId, profile: u6
         created_ns: 1,
         profile: profile.to_be_bytes().to_vec(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tim_core::border::account::Provenance;
 use tim_core::conversation::{ConversationOutcome, FenceRefusal, RoomOperation, Standing};
 use tim_core::id::{Epoch, Seq, Slot, Term};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
@@ -259,6 +260,7 @@ pub(crate) async fn fill(store: &Store, pairs: &[Pair]) {
             created_ns: 1,
             profile: vec![7],
             revoked_ms: 0,
+            provenance: Provenance::Unknown,
             name: None,
             domain: None,
         };

@@ -1,6 +1,7 @@
 //! Pins the stored form of an account's encryption keys.
 
 use tim_core::account_keys::KeysUpdate;
+use tim_core::border::account::Provenance;
 use tim_store::account;
 
 use super::*;
@@ -24,6 +25,7 @@ pub(super) async fn fill(fresh: &Fresh) {
         created_ns: 1,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };

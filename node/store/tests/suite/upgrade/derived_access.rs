@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use tim_core::border::account::Provenance;
 use tim_core::device::origin::{OwnerLogin, Removals};
 use tim_core::device::{Constraints, DeviceList, Identity};
 use tim_core::proof::Proof;
@@ -82,6 +83,7 @@ pub(super) async fn fill(database: &Database) {
         created_ns: NOW_NS,
         profile: Vec::new(),
         revoked_ms: 0,
+        provenance: Provenance::Unknown,
         name: None,
         domain: None,
     };
