@@ -1,7 +1,7 @@
 //! `tim-node backup`, `list-backups`, `verify-backup` and `restore`. They use the databases directly, and
 //! need no running node.
 
-use crate::start::{guessed_map, id_scheme, protections, telemetry_settings};
+use crate::start::{account_rules, guessed_map, protections, telemetry_settings};
 use crate::{backup, storage_key};
 use anyhow::Context as _;
 use clap::Subcommand;
@@ -220,8 +220,8 @@ async fn restore(
 ) -> anyhow::Result<Option<Manifest>> {
     let store = store_config(config)?;
     let source = place.to_string();
-    let rule = id_scheme(config, store.keys.login_names()).rule();
-    let databases = Restore::new(store, &rule, dsns(config)?, limits(config), &source);
+    let rules = account_rules(config, &store.keys);
+    let databases = Restore::new(store, &rules, dsns(config)?, limits(config), &source);
     let target = Target {
         cluster: cluster(config)?,
         databases: databases.map_err(|error| error.report())?,

@@ -3,7 +3,6 @@
 use crate::layers::Layers;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
-use tim_config::AccountIds;
 use tim_node_runtime::health::{Component, Effect};
 
 const RETRY: Duration = Duration::from_secs(1);
@@ -18,7 +17,7 @@ pub(crate) async fn activate(node: &Layers) -> Result<(), Report> {
         return Ok(());
     };
     // Derived IDs never have that form.
-    if node.config.accounts.ids == AccountIds::Names && has_address_like_account(node).await {
+    if !node.ids.derives_ids() && has_address_like_account(node).await {
         let observed = "a local account's ID has the form of an address (tim1 and 52 characters)";
         return Err(Report::new(&causes::ADDRESS_LIKE_ACCOUNT, observed));
     }

@@ -13,7 +13,7 @@ mod sockets;
 mod tasks;
 
 pub use derived::telemetry_settings;
-pub(crate) use derived::{guessed_map, id_scheme, protections};
+pub(crate) use derived::{account_rules, guessed_map, protections};
 
 use crate::admin_port::{self, Probes};
 use crate::capacity::SystemLimits;

@@ -228,20 +228,20 @@ impl Target {
         }
     }
 
-    /// Checks that the cluster is configured for this backup.
+    /// Checks that the cluster is configured for this backup, and selects its account rule.
     fn settings(&self, place: &Place, manifest: &Manifest) -> Result<Settings, Report> {
         let refused = |reason: &str, remedy: &str| Err(incompatible(place, reason).with_remedy(remedy));
-        let rule = hex::encode(migration::account_rule_check(self.databases.store()));
-        if manifest
-            .account_rule
-            .as_ref()
-            .is_some_and(|needed| *needed != rule)
-        {
+        let store = self.databases.store();
+        // A backup without a record has the first rule.
+        let needed = manifest.account_rule.as_ref();
+        let fits = |check: &[u8]| needed.is_none_or(|needed| *needed == hex::encode(check));
+        let Some(rule) = migration::account_rule_checks(store).position(fits) else {
             return refused(
                 "has account IDs that were created with other settings",
                 "set accounts.ids, salt, seed and mask_seed as in the cluster that was backed up",
             );
-        }
+        };
+        migration::choose_account_rule(store, rule);
         let protections = manifest.protections.clone().unwrap_or_default();
         if let Some(omitted) = migration::omitted_protections(self.databases.store(), &protections) {
             let observed =

@@ -116,7 +116,7 @@ impl Site {
 
     /// Opens the databases as a node does, founding the cluster if they are new.
     async fn open(&self) -> Store {
-        let store = Store::with_accounts(self.config(), Announce::default(), self.rule);
+        let store = Store::with_accounts(self.config(), Announce::default(), &[self.rule.to_vec()]);
         store.configure(self.dsns()).unwrap();
         for name in store.databases() {
             let database = store.database(&name).unwrap();
@@ -233,7 +233,7 @@ impl Site {
     fn target(&self, place: &Place, lease_timeout: Duration) -> Target {
         let databases = Restore::new(
             self.config(),
-            self.rule,
+            &[self.rule.to_vec()],
             self.dsns(),
             Limits::default(),
             &place.to_string(),

@@ -43,4 +43,4 @@ pub mod trace_forwarding;
 
 use tim_macros::boxed;
 
-pub use runtime::{Addresses, Handles, RoomRelays, Runtime, server_number};
+pub use runtime::{Addresses, ClusterIds, Handles, RoomRelays, Runtime, server_number};

@@ -2,11 +2,13 @@
 
 mod changes;
 mod fan_out;
+mod ids;
 mod lookups;
 mod relay;
 mod room_relays;
 mod tenants;
 
+pub use ids::ClusterIds;
 pub use room_relays::RoomRelays;
 
 use crate::capacity::DescriptorBudget;
@@ -40,7 +42,6 @@ use tim_core::placement;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_core::reachability::{Cutoffs, Report};
 use tim_core::view::View;
-use tim_wire::IdScheme;
 use tokio::sync::watch;
 
 /// The node's listening addresses, with their actual ports.
@@ -78,7 +79,7 @@ pub struct Handles {
     pub descriptors: DescriptorBudget,
     pub name: NodeName,
     pub addresses: Addresses,
-    pub ids: IdScheme,
+    pub ids: ClusterIds,
     /// The device classes that share a cursor.
     pub session_cursors: CursorSets,
     pub health: Arc<HealthRegistry>,
@@ -126,7 +127,9 @@ impl Runtime {
     /// data centre is catching up.
     pub fn takes_logins(&self) -> bool {
         let data_centers = self.data_centers.as_deref();
-        self.takes_logins.load(Ordering::Relaxed) && data_centers.is_none_or(DataCenters::admits_clients)
+        self.takes_logins.load(Ordering::Relaxed)
+            && self.ids.is_known()
+            && data_centers.is_none_or(DataCenters::admits_clients)
     }
 
     /// Waits until the data centre, if there is one, takes clients or is in an `allowed` phase.

@@ -1,6 +1,6 @@
 //! Builds and connects a node's components.
 
-use super::derived::{config_hash, cursor_sets, engine_shards, guessed_map, id_scheme};
+use super::derived::{account_rules, config_hash, cursor_sets, engine_shards, guessed_map, id_schemes};
 use super::secrets::{federation_identity, secrets};
 use super::tasks::{Running, run_tasks};
 use crate::capacity::SystemLimits;
@@ -38,7 +38,7 @@ use tim_node_runtime::metrics::Metrics;
 use tim_node_runtime::peers::Peers;
 use tim_node_runtime::session::{LocalAccounts, SessionTable};
 use tim_node_runtime::supervisor::Supervisor;
-use tim_node_runtime::{Addresses, Handles, Runtime, engine, redis_presence, streams};
+use tim_node_runtime::{Addresses, ClusterIds, Handles, Runtime, engine, redis_presence, streams};
 use tim_node_service::accounts::Accounts;
 use tim_node_service::push::Push;
 use tim_node_service::webhooks::Webhooks;
@@ -216,9 +216,10 @@ fn runtime(
         is_busy,
         &config.limits,
     );
+    let schemes = id_schemes(&config, migration::login_names_key(databases.store()));
     let runtime = Arc::new(Runtime::from(Handles {
         addresses,
-        ids: id_scheme(&config, migration::login_names_key(databases.store())),
+        ids: ClusterIds::new(schemes, databases.store().clone()),
         session_cursors: cursor_sets(&config.sessions),
         journal: Journal::new(&databases, &metrics),
         metrics,
@@ -323,14 +324,14 @@ fn databases(
 
 fn store(config: &NodeConfig, keys: StorageKeys) -> Store {
     let cluster = config.node.cluster_id.clone();
-    let rule = id_scheme(config, keys.login_names()).rule();
+    let rules = account_rules(config, &keys);
     Store::with_accounts(
         StoreConfig { cluster, keys },
         Announce {
             push_room_members_max: push::is_configured(config).then_some(config.push.room_members_max),
             ..Webhooks::new(config).announce()
         },
-        &rule,
+        &rules,
     )
 }
 

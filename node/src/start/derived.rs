@@ -8,6 +8,7 @@ use tim_config::{AccountIds, Cursors, NodeConfig};
 use tim_core::cursor_sets::CursorSets;
 use tim_core::id::{DatabaseName, Epoch, Slot};
 use tim_core::map::{HomePlacement, PartitionMap, Range};
+use tim_store::StorageKeys;
 use tim_telemetry::Settings;
 use tim_wire::IdScheme;
 
@@ -38,8 +39,14 @@ pub(crate) fn guessed_map(config: &NodeConfig) -> anyhow::Result<Arc<PartitionMa
     Ok(Arc::new(map))
 }
 
-/// Returns the scheme for account IDs. `key` is [`tim_store::StorageKeys::login_names`].
-pub(crate) fn id_scheme(config: &NodeConfig, key: [u8; 16]) -> IdScheme {
+/// Returns the rules of [`id_schemes`], among which the store selects.
+pub(crate) fn account_rules(config: &NodeConfig, keys: &StorageKeys) -> Vec<Vec<u8>> {
+    let schemes = id_schemes(config, keys.login_names());
+    schemes.iter().map(IdScheme::rule).collect()
+}
+
+/// Returns a scheme for each of [`NodeConfig::id_formats`]. `key` is [`StorageKeys::login_names`].
+pub(super) fn id_schemes(config: &NodeConfig, key: [u8; 16]) -> Vec<IdScheme> {
     let accounts = &config.accounts;
     let scheme = match (accounts.seed, accounts.mask_seed.as_str()) {
         (0, "") => IdScheme::default(),
@@ -50,11 +57,12 @@ pub(crate) fn id_scheme(config: &NodeConfig, key: [u8; 16]) -> IdScheme {
     if config.federation.is_enabled() {
         scheme = scheme.with_addresses();
     }
-    match accounts.ids {
-        AccountIds::Derived => scheme,
-        AccountIds::Keyed => scheme.with_key(key),
-        AccountIds::Names => scheme.with_names_as_ids(),
-    }
+    let of_format = |format| match format {
+        AccountIds::Auto | AccountIds::Derived => scheme.clone(),
+        AccountIds::Keyed => scheme.clone().with_key(key),
+        AccountIds::Names => scheme.clone().with_names_as_ids(),
+    };
+    config.id_formats().into_iter().map(of_format).collect()
 }
 
 /// Returns the rule by which the databases record the settings that protect their data.

@@ -126,7 +126,11 @@ pub(crate) fn console_token(headers: &HeaderMap) -> Option<&str> {
 
 /// Returns the service layer, or an error while the node is starting.
 pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
-    let service = state.service.get().cloned().ok_or_else(|| {
+    let service = state
+        .service
+        .get()
+        .filter(|service| service.runtime.ids.is_known());
+    let service = service.cloned().ok_or_else(|| {
         let observed = "the service is starting; see /readyz";
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, &node_causes::STARTING, observed)
     })?;

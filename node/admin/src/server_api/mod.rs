@@ -17,7 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::administration::TIMED_OUT;
-use tim_catalogue::node::OVERLOADED;
+use tim_catalogue::node::{OVERLOADED, STARTING};
 use tim_config::ListenerName;
 use tim_node_runtime::listener::{BoundListener, Proxies, TlsSource};
 use tim_node_service::Service;
@@ -170,6 +170,11 @@ async fn done(door: &ApiContext, caller: String, message: Message, call: Call) -
         let problem = Problem::new(status, &OVERLOADED, observed);
         return methods::refused(&message, &call, &problem);
     };
+    if !door.service.runtime.ids.is_known() {
+        let status = axum::http::StatusCode::SERVICE_UNAVAILABLE;
+        let problem = Problem::new(status, &STARTING, "the service is starting; see /readyz");
+        return methods::refused(&message, &call, &problem);
+    }
     let caller = Caller::console_user(&caller, Arc::clone(&door.service), Interface::ServerApi);
     let millis = door.access.config().request_timeout_millis;
     let asked = call.clone();

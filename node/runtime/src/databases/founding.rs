@@ -1,4 +1,4 @@
-//! The state that a cluster starts from: the bootstrap record and the initial partition map.
+//! The state that a cluster starts from: the bootstrap record, the account rule and the initial partition map.
 
 use super::Databases;
 use super::map::founding_map;
@@ -11,9 +11,11 @@ use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::Support;
 use tim_core::id::DatabaseName;
 use tim_core::map::PartitionMap;
-use tim_store::{BootstrapReplica, BootstrapReplicas, StoreError, level};
+use tim_store::{BootstrapReplica, BootstrapReplicas, StoreError, level, migration};
 
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest delay of a start or a probe by [`Databases::settle_account_rule`].
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The configured databases and layout. They can change until the cluster has been founded.
 #[derive(Debug, Default)]
@@ -21,16 +23,23 @@ pub(super) struct InitialLayout {
     databases: Vec<DatabaseName>,
     partitioning: Partitioning,
     hold_feature_level: u32,
+    /// The index of a new cluster's account rule.
+    account_rule: usize,
 }
 
 impl Databases {
     /// Declares the databases of `config`, and takes its layout for a cluster that has not been founded.
     pub fn configure(self: &Arc<Self>, config: &NodeConfig) {
         let names = config.storage.databases.iter();
+        let (formats, preferred) = (config.id_formats(), config.new_id_format());
         *self.initial_layout.write() = InitialLayout {
             databases: names.filter_map(|name| DatabaseName::new(name).ok()).collect(),
             partitioning: config.partitioning.clone(),
             hold_feature_level: config.upgrade.hold_feature_level,
+            account_rule: formats
+                .iter()
+                .position(|format| *format == preferred)
+                .unwrap_or(0),
         };
         self.agreement.volume.get_or_init(|| Volume::new(config));
         self.health
@@ -55,6 +64,18 @@ impl Databases {
         };
         let level = Support::reported(FeatureLevel::SUPPORTED, hold).limit();
         founding_map(&self.store, &partitioning, &names, level).await
+    }
+
+    /// Decides the account rule if no stored IDs have, and records it. If that fails, the next probe of a
+    /// database does it, and reports the outage.
+    #[crate::boxed]
+    pub async fn settle_account_rule(&self) {
+        let (names, preferred) = {
+            let layout = self.initial_layout.read();
+            (layout.databases.clone(), layout.account_rule)
+        };
+        let settled = migration::settle_account_rule(&self.store, &names, preferred);
+        let _ = tokio::time::timeout(SETTLE_TIMEOUT, settled).await;
     }
 
     /// Adopts the feature level of a cluster that another node has founded since this one opened the

@@ -356,6 +356,7 @@ impl Manager {
                 close_later(current.database);
                 return self.handle(current.dsn, None).ok();
             }
+            self.databases.settle_account_rule().await;
             self.databases.request_connections(&self.name).await;
             let interval = match self.databases.error_at(&self.name) {
                 Some(_) => self.retry_interval,

@@ -280,6 +280,10 @@ pub(super) fn credentials<'a>(runtime: &Runtime, auth: &'a TimAuth) -> Result<(L
             "auth.domain: longer than {CREDENTIAL_BYTES_MAX} bytes"
         )));
     }
+    if !runtime.ids.is_known() {
+        let detail = "the node has not reached its databases yet".to_owned();
+        return Err(Error::Unavailable(&tim_catalogue::node::STARTING, detail));
+    }
     match LoginName::new(&runtime.ids, name, Some(domain)) {
         Some(name) if runtime.ids.is_valid(name.id.as_str()) => Ok((name, password)),
         _ => Err(parameters(

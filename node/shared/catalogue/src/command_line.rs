@@ -368,9 +368,9 @@ causes! {
         name: "other_id_rule",
         reason: "OtherIdRule",
         what: "The cluster derives other account IDs than the tim server.",
-        why: "Its salt, its seed or accounts.ids differs, so imported users could not log in by name.",
+        why: "Its IDs are keyed, as in a new cluster by default, or its salt or seed differs, so imported users could not log in by name.",
         meaning: "Nothing was imported.",
-        remedy: "create the cluster with the salt and seed of tim.json as accounts.salt and accounts.mask_seed (accounts.seed for tim 2.0), and with the default of accounts.ids",
+        remedy: "in a cluster without accounts, set accounts.ids to derived, and accounts.salt and accounts.mask_seed (accounts.seed for tim 2.0) to the salt and seed of tim.json",
         severity: Stays,
     }
 

@@ -9,16 +9,18 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct Accounts {
     /// Salt for deriving account IDs. The default matches upstream tim, which preserves existing IDs. Treated
-    /// as a secret, but no salt hides IDs from an account holder: use `ids = "keyed"` for that.
+    /// as a secret, but no salt hides IDs from an account holder, as `ids = "keyed"` does.
     pub salt: String,
     /// Text seed for the ID check byte (`maskseed` in tim 2.1). Empty selects the default seed.
     pub mask_seed: String,
     /// Numeric seed for the ID check byte (`seed` in tim 2.0). 0 selects the default seed. Cannot be combined
     /// with `mask_seed`.
     pub seed: i64,
-    /// Account ID format. `derived` computes IDs from name and domain, as upstream tim does. `keyed` hashes
-    /// them with a key from the storage key, so that clients cannot compute them. `names` uses the login
-    /// name, for IDs assigned by an external system. Do not change this once accounts exist.
+    /// Account ID format. `keyed` hashes name and domain with a key from the storage key, so that clients
+    /// cannot compute IDs. `derived` computes them as upstream tim does. `names` uses the login name, for IDs
+    /// assigned by an external system. `auto` takes the format from the databases, the backup or the other
+    /// data centres. A new cluster then uses `keyed`, or `derived` with the profile `compatible`, a `salt`, a
+    /// `seed` or a `mask_seed`. The format cannot change once accounts exist.
     pub ids: AccountIds,
     /// Source of users: `own` (built-in accounts), `anyone` (NO password check) or `database` (external user
     /// database). The last two require `ids = "names"`.
@@ -87,8 +89,10 @@ impl Default for Deletion {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AccountIds {
-    /// A number with a check byte, from the login name and its domain.
+    /// The format of the existing data.
     #[default]
+    Auto,
+    /// A number with a check byte, from the login name and its domain.
     Derived,
     /// Like `Derived`, with a keyed hash instead of a checksum.
     Keyed,
@@ -243,11 +247,7 @@ impl Accounts {
         if self.users != Users::Own && self.ids != AccountIds::Names {
             return Err(LoadError::invalid(
                 "accounts.ids",
-                if self.ids == AccountIds::Keyed {
-                    "keyed"
-                } else {
-                    "derived"
-                },
+                self.ids.as_str(),
                 "\"names\" when accounts.users is not \"own\", because external users keep their external IDs",
             ));
         }

@@ -6,6 +6,7 @@
 //! `TIM_<SECTION>__<KEY>`. An unknown key is rejected, with the most similar valid one as a hint
 //! ([`LoadError`]).
 
+mod account_ids;
 mod accounts;
 mod admin;
 mod admission;

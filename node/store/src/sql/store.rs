@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 
 use sea_orm::{DatabaseBackend, DbErr, Statement, Value};
@@ -54,8 +54,10 @@ pub(crate) struct Shared {
     pub(crate) cluster: String,
     pub(crate) keys: StorageKeys,
     pub(crate) announce: Announce,
-    /// The hash of the rule that derives account IDs; `None` for a store that creates no accounts.
-    pub(crate) account_rule: Option<RowKey>,
+    /// The hashes of the rules that may derive account IDs; empty for a store that creates no accounts.
+    pub(crate) account_rules: Vec<RowKey>,
+    /// The index of the cluster's rule. It is out of range while that is unknown.
+    pub(crate) chosen_rule: AtomicUsize,
     features: FeatureGate,
     /// See [`crate::account_index::names::flag_changes`].
     pub(crate) flags_names: AtomicBool,
@@ -128,6 +130,8 @@ pub(crate) struct Inner {
     pub(crate) is_unchecked: AtomicBool,
     /// Whether [`crate::migration::prepare`] has succeeded on this handle.
     pub(crate) is_prepared: AtomicBool,
+    /// Whether it was prepared before the cluster's account rule was known, and has not recorded that yet.
+    pub(crate) awaits_rule: AtomicBool,
     /// The active key generation as last seen. Each transaction reads it again.
     pub(crate) active_key: AtomicU32,
     /// How often a value named a key that is not loaded.
@@ -172,23 +176,21 @@ impl Store {
     /// Like [`Self::new`], and the writes that `announce` selects add events to the outbox.
     #[must_use]
     pub fn announcing(config: StoreConfig, announce: Announce) -> Self {
-        Self::of(config, announce, None)
+        Self::with_accounts(config, announce, &[])
     }
 
     /// Like [`Self::announcing`], for a store that creates accounts. It refuses a database whose account IDs
-    /// derive from another rule.
+    /// derive from none of `rules`. Of several, the stored data selects one, and the first is that of data
+    /// without a record.
     #[must_use]
-    pub fn with_accounts(config: StoreConfig, announce: Announce, rule: &[u8]) -> Self {
-        let rule = config.keys.account_rule(rule);
-        Self::of(config, announce, Some(rule))
-    }
-
-    fn of(config: StoreConfig, announce: Announce, account_rule: Option<RowKey>) -> Self {
+    pub fn with_accounts(config: StoreConfig, announce: Announce, rules: &[Vec<u8>]) -> Self {
+        let account_rules = rules.iter().map(|rule| config.keys.account_rule(rule)).collect();
         let shared = Shared {
             cluster: config.cluster,
             keys: config.keys,
             announce,
-            account_rule,
+            account_rules,
+            chosen_rule: AtomicUsize::new(if rules.len() > 1 { usize::MAX } else { 0 }),
             features: FeatureGate::default(),
             flags_names: AtomicBool::new(false),
             ticket_key: AtomicU32::new(1),
@@ -347,6 +349,7 @@ impl Database {
                 lacks: Default::default(),
                 is_unchecked: AtomicBool::new(false),
                 is_prepared: AtomicBool::new(false),
+                awaits_rule: AtomicBool::new(false),
                 active_key: AtomicU32::new(1),
                 unknown_keys: AtomicU64::default(),
                 latest_damage: Mutex::default(),

@@ -37,6 +37,10 @@ use account_rule::keep_account_rule;
 use bind::bind;
 
 pub(crate) use account_rule::{account_rule, rule_row, write_rule_row};
+pub use account_rule::{
+    account_rule_check, account_rule_checks, account_rule_index, adopt_account_rule, choose_account_rule,
+    reload_account_rule, settle_account_rule,
+};
 pub(crate) use bind::{adopt_binding, check_binding};
 pub use bootstrap::{
     Bootstrap, BootstrapReplica, BootstrapReplicas, bootstrap, claim_bootstrap, has_joined_founded_cluster,
@@ -46,8 +50,7 @@ pub(crate) use content::is_missing_file;
 pub use content::{Content, content, empty, unchecked};
 pub(crate) use data_center::data_center_record_in;
 pub use data_center::{
-    account_rule_check, data_center_record, holds_data, login_names_key, storage_key_check,
-    swap_data_center_record,
+    data_center_record, holds_data, login_names_key, storage_key_check, swap_data_center_record,
 };
 pub(crate) use level_column::{LEVEL_FIELD, encode_level};
 pub(crate) use protections::recorded_protections;
@@ -94,9 +97,7 @@ async fn migrate_and_check(database: &Database) -> Result<(), StoreError> {
     }
     database.refresh_key_state().await?;
     database.load_timeline().await?;
-    if let Some(rule) = &database.inner.shared.account_rule {
-        keep_account_rule(database, rule).await?;
-    }
+    keep_account_rule(database).await?;
     keep_protections(database).await
 }
 

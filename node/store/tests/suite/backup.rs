@@ -80,7 +80,14 @@ impl Databases {
     }
 
     fn restore(&self, source: &str) -> Restore {
-        Restore::new(config(RESTORED), b"rule", self.dsns(), Limits::default(), source).unwrap()
+        Restore::new(
+            config(RESTORED),
+            &[b"rule".to_vec()],
+            self.dsns(),
+            Limits::default(),
+            source,
+        )
+        .unwrap()
     }
 
     async fn restore_all(&self, map: &PartitionMap, (batches, settings): &(Vec<Batch>, Settings)) -> Store {

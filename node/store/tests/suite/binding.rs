@@ -18,6 +18,8 @@ on_every_engine!(
     another_name_is_refused,
     another_storage_key_is_refused,
     database_with_another_account_id_rule_is_refused,
+    new_cluster_gets_the_rule_of_its_first_node,
+    stored_ids_decide_the_rule_for_a_new_database,
     recorded_settings_are_added_and_removed,
     a_schema_that_needs_a_newer_node_is_refused,
     only_one_node_may_found_the_control_group,
@@ -107,7 +109,7 @@ async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
             cluster: CLUSTER.to_owned(),
             keys: StorageKeys::single(KEY.into()).unwrap(),
         };
-        let store = Store::with_accounts(config, Announce::default(), rule);
+        let store = Store::with_accounts(config, Announce::default(), &[rule.to_vec()]);
         let name = database_name("d0");
         store.configure([(name.clone(), &fresh.dsn)]).unwrap();
         store.database(&name).unwrap()
@@ -123,6 +125,64 @@ async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
         ("TIM-S118", Retry::AfterRemedy)
     );
     migration::prepare(&under(b"names")).await.unwrap();
+}
+
+/// Returns a node's store that allows two rules, and the names of its databases.
+fn with_two_rules(databases: [&Fresh; 2]) -> (Store, [tim_core::id::DatabaseName; 2]) {
+    let config = StoreConfig {
+        cluster: CLUSTER.to_owned(),
+        keys: StorageKeys::single(KEY.into()).unwrap(),
+    };
+    let store = Store::with_accounts(
+        config,
+        Announce::default(),
+        &[b"derived".to_vec(), b"keyed".to_vec()],
+    );
+    let names = ["d0", "d1"].map(database_name);
+    let dsns = databases.map(|fresh| fresh.dsn.clone());
+    store.configure(names.clone().into_iter().zip(dsns)).unwrap();
+    (store, names)
+}
+
+/// Opens one more database, and returns the rule that the node then knows.
+async fn open(
+    node: &(Store, [tim_core::id::DatabaseName; 2]),
+    index: usize,
+    preferred: usize,
+) -> Option<usize> {
+    let (store, names) = node;
+    migration::prepare(&store.database(&names[index]).unwrap())
+        .await
+        .unwrap();
+    migration::settle_account_rule(store, names, preferred)
+        .await
+        .unwrap();
+    migration::account_rule_index(store)
+}
+
+async fn new_cluster_gets_the_rule_of_its_first_node(engine: Engine) {
+    let databases = [&Fresh::new(engine).await, &Fresh::new(engine).await];
+    let [one, other, late] = [(); 3].map(|()| with_two_rules(databases));
+    assert_eq!(open(&one, 0, 1).await, None, "d1 may hold accounts");
+    assert_eq!(open(&other, 1, 0).await, None);
+    let (first, second) = tokio::join!(open(&one, 1, 1), open(&other, 0, 0));
+    assert!(first.is_some() && first == second, "{first:?}, {second:?}");
+    let unwanted = usize::from(first == Some(0));
+    assert_eq!(open(&late, 1, unwanted).await, first, "one record is enough");
+}
+
+async fn stored_ids_decide_the_rule_for_a_new_database(engine: Engine) {
+    let databases = [&Fresh::new(engine).await, &Fresh::new(engine).await];
+    // As in the first release, which recorded no rule.
+    Pair::new("alice", "bob")
+        .befriend(&databases[0].node().await)
+        .await;
+    let node = with_two_rules(databases);
+    assert_eq!(open(&node, 1, 1).await, None);
+    assert_eq!(open(&node, 0, 1).await, Some(0));
+    assert_eq!(open(&with_two_rules(databases), 1, 1).await, Some(0));
+    let error = migration::adopt_account_rule(&node.0, 1).await.unwrap_err();
+    assert!(matches!(error, StoreError::OtherAccountIds { .. }), "{error}");
 }
 
 async fn recorded_settings_are_added_and_removed(engine: Engine) {

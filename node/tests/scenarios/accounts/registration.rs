@@ -171,18 +171,21 @@ async fn closed_registration_admits_only_the_backends_accounts() {
 }
 
 #[tim_macros::scenario]
-async fn keyed_ids_cannot_be_computed_and_never_change() {
-    let keyed = "[accounts]\nids = \"keyed\"\n";
-    let mut cluster = TestCluster::start_with(1, &["d0"], keyed).await;
-    let alice = cluster.register(0, "alice").await;
-    assert_ne!(alice, IdScheme::default().account_id("alice", raw::DOMAIN));
-    cluster.kill(0);
-    cluster.extra.clear();
-    cluster.spawn(0);
-    cluster.until_text(0, "/status", "TIM-S118").await;
-    cluster.kill(0);
-    keyed.clone_into(&mut cluster.extra);
-    cluster.run(0).await;
-    let mut client = raw::Raw::connect(cluster.port(0)).await;
-    assert_eq!(client.login("alice", "secret").await.n, Some(alice));
+async fn new_cluster_has_keyed_ids_and_the_stored_format_wins() {
+    let standard = "[security]\n[accounts]\nregistration = \"open\"\n";
+    for (first, later, other) in [(standard, "", "derived"), ("", standard, "keyed")] {
+        let mut cluster = TestCluster::start_with(1, &["d0", "d1"], first).await;
+        let alice = cluster.register(0, "alice").await;
+        let is_derived = alice == IdScheme::default().account_id("alice", raw::DOMAIN);
+        assert_eq!(is_derived, first.is_empty());
+        cluster.kill(0);
+        cluster.extra = format!("[accounts]\nids = \"{other}\"\n");
+        cluster.spawn(0);
+        cluster.until_text(0, "/status", "TIM-S118").await;
+        cluster.kill(0);
+        later.clone_into(&mut cluster.extra);
+        cluster.run(0).await;
+        let mut client = raw::Raw::connect(cluster.port(0)).await;
+        assert_eq!(client.login("alice", "secret").await.n, Some(alice));
+    }
 }

@@ -21,6 +21,7 @@ use tim_node_runtime::datacenters::{Connection, Link, Member, Phase};
 use tim_node_runtime::{clock, random};
 use tim_proto::border::v1::HeartbeatRequest;
 use tim_proto::border::v1::link_client::LinkClient;
+use tim_store::migration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
@@ -115,8 +116,26 @@ impl BorderLink {
 
     #[crate::boxed]
     async fn exchange_heartbeat(&self, peer: &Member, channel: &Channel) -> Result<Connection, Report> {
+        let rule = migration::account_rule_check(self.border.runtime.databases.store());
+        match self.send_heartbeat(peer, channel, rule).await {
+            Err(report) if *report.cause() == causes::DATA_CENTER_ACCOUNT_RULE_DIFFERS => {
+                self.adopt_account_rule(peer, channel).await.ok_or(report)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Introduces this data centre as having the account rule with the keyed hash `rule`.
+    #[crate::boxed]
+    pub(super) async fn send_heartbeat(
+        &self,
+        peer: &Member,
+        channel: &Channel,
+        rule: &[u8],
+    ) -> Result<Connection, Report> {
         let topology = self.data_centers().topology();
-        let own = handshake::introduce(&topology, self.border.runtime.databases.store());
+        let mut own = handshake::introduce(&topology, self.border.runtime.databases.store());
+        own.account_rule = rule.to_vec().into();
         let request = HeartbeatRequest {
             caller: Some(own.clone()),
         };

@@ -191,6 +191,9 @@ impl BorderLink {
         };
         if let Some(topology) = topology.filter(|topology| *topology != *self.data_centers().topology()) {
             if topology.phase != self.data_centers().phase() {
+                if self.data_centers().phase() == Phase::Inactive {
+                    self.reload_account_rule().await.map_err(SyncError::Unavailable)?;
+                }
                 tracing::info!(phase = topology.phase.name(), "this data centre changed phase");
             }
             if let Some(settled) = topology.electorates.settled()

@@ -4,6 +4,7 @@
 //! the members are stored in the databases (`record`), where every node polls them (`lifecycle`). The control
 //! group's leader makes the changes that need a single actor (`leader`).
 
+mod account_rule;
 mod activation;
 mod client;
 mod gate;

@@ -85,13 +85,13 @@ pub struct Restore {
 
 impl Restore {
     /// Prepares to restore the backup at `source` for the cluster of `config`, without connecting.
-    /// `account_rule` is as for [`Store::with_accounts`].
+    /// `account_rules` are as for [`Store::with_accounts`].
     ///
     /// # Errors
     /// [`StoreError::BadDsn`].
     pub fn new(
         config: StoreConfig,
-        account_rule: &[u8],
+        account_rules: &[Vec<u8>],
         dsns: Vec<(DatabaseName, String)>,
         limits: Limits,
         source: &str,
@@ -102,7 +102,7 @@ impl Restore {
             cluster: format!("{RESTORE_MARKER}{digits}"),
             keys: config.keys,
         };
-        let store = Store::with_accounts(marked, Announce::default(), account_rule);
+        let store = Store::with_accounts(marked, Announce::default(), account_rules);
         let mut databases = Vec::new();
         for (name, dsn) in dsns {
             databases.push(store.add(name, &dsn, limits)?);

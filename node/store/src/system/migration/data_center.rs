@@ -24,15 +24,6 @@ pub fn login_names_key(store: &Store) -> [u8; 16] {
     store.shared.keys.login_names()
 }
 
-/// Returns a keyed hash of the rule that derives account IDs; empty for a store that creates no accounts.
-#[must_use]
-pub fn account_rule_check(store: &Store) -> &[u8] {
-    match &store.shared.account_rule {
-        Some(rule) => rule,
-        None => &[],
-    }
-}
-
 /// Returns this database's copy of the record, and adopts the feature level at which it was written.
 pub async fn data_center_record(database: &Database) -> Result<Option<Vec<u8>>, StoreError> {
     database
