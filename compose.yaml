@@ -1,6 +1,6 @@
 # TimCluster with PostgreSQL on one machine: docs/how-to/local.md#containers
 #
-#   docker compose up --build       # then open http://127.0.0.1:5080/chat
+#   docker compose up --build       # then open the link that it prints
 services:
   tim:
     image: localhost/timcluster/tim
@@ -11,7 +11,7 @@ services:
       args:
         PROFILE: ${TIM_PROFILE:-local} # `local` builds quickly, and `dist` is optimised.
     command: [up, /etc/timcluster/chat.yaml, --listen=0.0.0.0, --admin-listen=0.0.0.0]
-    # Only this machine can connect, because registration is open and there is no TLS.
+    # Only this machine can connect, because there is no TLS.
     ports:
       - 127.0.0.1:${TIM_CLIENT_PORT:-5080}:5080
       - 127.0.0.1:${TIM_CONSOLE_PORT:-5082}:5082

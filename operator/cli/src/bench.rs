@@ -222,7 +222,9 @@ impl<'a> Bench<'a> {
         Ok(Self {
             arguments,
             terminal: terminal.clone(),
-            accounts: accounts.with_encoding(arguments.encoding),
+            accounts: accounts
+                .with_encoding(arguments.encoding)
+                .administering(place.administered),
             addresses,
             everywhere: place.server,
             live: Arc::default(),

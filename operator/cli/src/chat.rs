@@ -20,6 +20,7 @@ pub use accounts::Accounts;
 pub use export::{export, import};
 pub use network::{NetworkDocument, network};
 
+use crate::admission::Administered;
 use crate::arguments::{ChatArguments, Global, LoginArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -41,6 +42,8 @@ struct Place {
     /// The password that the user supplied.
     password: Option<String>,
     invitation_code: Option<String>,
+    /// Set unless URLs select the server.
+    administered: Option<Box<Administered>>,
     /// The cluster's name, unless URLs select the server.
     cluster: Option<String>,
     /// Identifies a cluster on Kubernetes, whose address differs each time.
@@ -120,6 +123,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
             key: None,
             password,
             invitation_code: arguments.invitation_code.clone(),
+            administered: None,
             shown: arguments.url.join(", "),
         });
     }
@@ -131,6 +135,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
             accounts: None,
             password,
             invitation_code: arguments.invitation_code.clone(),
+            administered: Some(Box::new(Administered::new(global, &listener.cluster))),
             shown: listener.describe(),
             key: Some(listener.key()),
             cluster: Some(listener.cluster),
@@ -142,6 +147,7 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
         accounts: Some(found.accounts_file("chat-accounts.json")?),
         password,
         invitation_code: arguments.invitation_code.clone(),
+        administered: Some(Box::new(Administered::new(global, &found.cluster))),
         shown: format!("local cluster {}", found.cluster),
         cluster: Some(found.cluster),
         key: None,

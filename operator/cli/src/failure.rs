@@ -7,7 +7,7 @@ use tim_catalogue::{Cause, Report, command_line};
 pub use tim_catalogue::chain;
 
 /// A failed command: an error code, the details and the exit code.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Failure {
     exit: Exit,
     report: Report,

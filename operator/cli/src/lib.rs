@@ -7,6 +7,7 @@
 #![allow(missing_docs, reason = "internal crate")]
 
 mod admin_api;
+mod admission;
 pub mod arguments;
 pub mod bench;
 pub mod chat;

@@ -48,6 +48,12 @@ impl Exposure {
         self.is_public || self.client.is_some_and(|address| !address.is_loopback())
     }
 
+    /// Returns whether clients on this machine register without a code. A public cluster may be behind a
+    /// reverse proxy, whose connections look like theirs.
+    pub fn admits_local_clients(self, cluster: &TimCluster) -> bool {
+        !self.has_remote_clients() && !has_public_profile(cluster)
+    }
+
     /// Returns a suffix for the image name, so that adopted nodes are replaced if they listen on other
     /// addresses.
     pub(crate) fn image_suffix(self) -> String {
@@ -58,6 +64,15 @@ impl Exposure {
         ];
         parts.into_iter().flatten().collect()
     }
+}
+
+pub(crate) fn has_public_profile(cluster: &TimCluster) -> bool {
+    let inline = &cluster.spec.config.inline;
+    let nested = inline
+        .get("security")
+        .and_then(|security| security.get("profile"));
+    let profile = inline.get("security.profile").or(nested);
+    profile.and_then(|profile| profile.as_str()) == Some("public")
 }
 
 fn has_ipv6() -> bool {

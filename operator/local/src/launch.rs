@@ -1,7 +1,7 @@
 //! Writes a node's configuration and starts its process.
 
 use crate::directory::ClusterDirectory;
-use crate::exposure::Exposure;
+use crate::exposure::{Exposure, has_public_profile};
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Ports, ProcessInstance};
 use crate::port;
@@ -248,12 +248,8 @@ pub fn program_identity(program: &Path) -> String {
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;
+    let is_public = is_public || has_public_profile(&cluster);
     let inline = &mut cluster.spec.config.inline;
-    let nested = inline
-        .get("security")
-        .and_then(|security| security.get("profile"));
-    let profile = inline.get("security.profile").or(nested);
-    let is_public = is_public || profile.and_then(|profile| profile.as_str()) == Some("public");
     let plain_logs = ("telemetry", "log_json", json!(false));
     let local_clients = [
         ("accounts", "local_registration", json!(true)),

@@ -4,6 +4,7 @@
 //! number of accounts.
 
 use super::existing::Existing;
+use crate::admission::Administered;
 use crate::arguments::BenchEncoding;
 use crate::failure::{Failure, Outcome};
 use futures::stream::{self, StreamExt};
@@ -15,7 +16,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tim_catalogue::command_line;
+use tim_catalogue::{command_line, protocol};
 use tim_client::messenger::MessengerOptions;
 use tim_client::wire::{Encoding, ErrorCode};
 use tim_client::{
@@ -65,6 +66,9 @@ pub(super) struct BenchAccounts {
     messenger: Option<MessengerOptions>,
     /// If set, no account is registered and nothing is saved.
     existing: Option<Existing>,
+    administered: Option<Administered>,
+    /// Whether the server has refused or throttled a registration, so that the cluster's token is used.
+    needs_token: AtomicBool,
 }
 
 /// A logged-in account.
@@ -101,7 +105,13 @@ impl BenchAccounts {
             encoding: Encoding::Thrift,
             messenger: None,
             existing,
+            administered: None,
+            needs_token: AtomicBool::new(false),
         })
+    }
+
+    pub(super) fn administering(self, administered: Option<Administered>) -> Self {
+        Self { administered, ..self }
     }
 
     pub(super) fn with_encoding(self, encoding: BenchEncoding) -> Self {
@@ -236,6 +246,13 @@ impl BenchAccounts {
         let mut tries = 0;
         let begun = Instant::now();
         loop {
+            if let Some(cluster) = &self.administered
+                && self.needs_token.load(Ordering::Relaxed)
+            {
+                return cluster
+                    .create_account(&self.name(number), &self.password(number))
+                    .await;
+            }
             tries += 1;
             let error = match register(server, &credentials, Encoding::Thrift).await {
                 Ok(id) => {
@@ -248,6 +265,13 @@ impl BenchAccounts {
                 let observed = format!("registering {}: {error}", self.name(number));
                 return Err(Failure::new(&command_line::SERVER_UNREACHABLE, observed));
             };
+            if let Some(cluster) = &self.administered
+                && spares_administrators(&rejection)
+                && cluster.registration().await.is_some()
+            {
+                self.needs_token.store(true, Ordering::Relaxed);
+                continue;
+            }
             let no_accounts = match rejection.code() {
                 // An interrupted run registered it without recording that.
                 Some(ErrorCode::HasExist) => return Ok(None),
@@ -378,12 +402,16 @@ impl BenchAccounts {
         if let Some(existing) = &self.existing {
             return Credentials::password(&self.name(number), &existing.password, &existing.domain);
         }
+        Credentials::password(&self.name(number), &self.password(number), "")
+    }
+
+    fn password(&self, number: usize) -> String {
         let seed = self.known.lock().seed;
         // Upstream tim accepts at most 21 bytes. These passwords protect nothing, so a non-cryptographic hash
         // suffices.
         let mut hasher = DefaultHasher::new();
         (seed, number).hash(&mut hasher);
-        Credentials::password(&self.name(number), &format!("{:016x}", hasher.finish()), "")
+        format!("{:016x}", hasher.finish())
     }
 
     fn name(&self, number: usize) -> String {
@@ -410,6 +438,16 @@ impl BenchAccounts {
 
 fn is_temporary(rejection: &Rejection) -> bool {
     matches!(rejection.code(), Some(ErrorCode::OverEntry | ErrorCode::Overload))
+}
+
+/// Returns whether a registration was refused by a rule that applies only to clients.
+fn spares_administrators(rejection: &Rejection) -> bool {
+    let causes = [
+        &protocol::INVITATION_CODE_REQUIRED,
+        &protocol::REGISTRATION_CLOSED,
+    ];
+    rejection.code() == Some(ErrorCode::Overload)
+        || causes.iter().any(|cause| rejection.info.starts_with(cause.code))
 }
 
 fn read_all(path: &Path) -> Outcome<BTreeMap<String, Known>> {

@@ -1,5 +1,6 @@
 //! Resolves the server to benchmark.
 
+use crate::admission::Administered;
 use crate::arguments::{BenchArguments, Global};
 use crate::failure::Outcome;
 use crate::servers::{self, LocalServer};
@@ -14,6 +15,8 @@ pub(super) struct Place {
     pub(super) shown: String,
     /// Its addresses and TLS trust.
     pub(super) server: Server,
+    /// Set unless URLs select the server.
+    pub(super) administered: Option<Administered>,
     pub(super) accounts_file: PathBuf,
     /// The server's key in that file, if the file serves several.
     pub(super) key: String,
@@ -34,11 +37,11 @@ pub(super) struct LocalNode {
 impl Place {
     pub(super) async fn find(global: &Global, arguments: &BenchArguments) -> Outcome<Self> {
         let authorities = arguments.ca.as_deref();
-        let (shown, key, server) = if !arguments.url.is_empty() {
+        let (shown, key, server, administered) = if !arguments.url.is_empty() {
             let server = servers::elsewhere(&arguments.url, authorities)?;
             let first = server.addresses.first();
             let key = first.map(|address| format!("{}:{}", address.host(), address.port()));
-            (arguments.url.join(", "), key.unwrap_or_default(), server)
+            (arguments.url.join(", "), key.unwrap_or_default(), server, None)
         } else if means_kubernetes(global, global.is_plugin) {
             let (server, listener) =
                 servers::on_kubernetes(global, arguments.cluster.as_deref(), authorities).await?;
@@ -46,6 +49,7 @@ impl Place {
                 format!("{}, one node through the API server", listener.describe()),
                 listener.key(),
                 server,
+                Some(Administered::new(global, &listener.cluster)),
             )
         } else {
             return Self::local(global, arguments).await;
@@ -55,6 +59,7 @@ impl Place {
         Ok(Self {
             shown,
             server,
+            administered,
             key,
             accounts_file: data.join("tim").join("bench-accounts.json"),
             pids: arguments.server_pid.clone(),
@@ -70,6 +75,7 @@ impl Place {
         Ok(Self {
             shown: format!("local cluster {}", found.cluster),
             server: found.trusting(arguments.ca.as_deref())?,
+            administered: Some(Administered::new(global, &found.cluster)),
             accounts_file: found.accounts_file("bench-accounts.json")?,
             key: String::new(),
             pids,

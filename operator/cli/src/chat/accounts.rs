@@ -2,6 +2,7 @@
 //!
 //! Passwords are random and never displayed, so that a local chat needs none from the user.
 
+use super::Place;
 use crate::failure::{Failure, Outcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -9,7 +10,8 @@ use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use tim_catalogue::{command_line, protocol};
 use tim_client::wire::{Encoding, ErrorCode};
-use tim_client::{AccountError, Credentials, Rejection, Server, register, register_with_code};
+use tim_client::{AccountError, Credentials, Rejection, register, register_with_code};
+use tim_config::Registration;
 use tim_local::file::{FileError, Readers, create_folder, read_optional, write_atomically};
 
 /// Length of a generated password, in alphanumeric characters.
@@ -86,16 +88,15 @@ impl Accounts {
     ///
     /// # Errors
     /// The server does not respond, or rejects the name.
-    pub async fn register(
+    pub(super) async fn register(
         &mut self,
-        server: &Server,
+        place: &Place,
         name: &str,
-        code: Option<&str>,
     ) -> Outcome<Result<Account, Rejection>> {
         let password = self
             .get(name)
             .map_or_else(new_password, |known| known.password.clone());
-        let node = match sign_up(server, name, &password, code).await {
+        let node = match sign_up(place, name, &password).await {
             Ok(node) => node,
             Err(AccountError::Refused(rejection)) if may_exist(&rejection) => return Ok(Err(rejection)),
             Err(AccountError::Refused(rejection)) => return Err(not_registered(name, &rejection)),
@@ -137,18 +138,29 @@ fn key(server: &str, name: &str) -> String {
     }
 }
 
-/// Registers an account, with an invitation code if there is one.
-pub(super) async fn sign_up(
-    server: &Server,
-    name: &str,
-    password: &str,
-    code: Option<&str>,
-) -> Result<String, AccountError> {
+/// Registers an account with the user's invitation code, or else with the cluster's token, or else as any
+/// client. The token is not used where registration is closed, because the names there are a backend's.
+#[tim_macros::boxed]
+pub(super) async fn sign_up(place: &Place, name: &str, password: &str) -> Result<String, AccountError> {
     let credentials = Credentials::password(name, password, DOMAIN);
-    match code {
-        Some(code) => register_with_code(server, &credentials, code, Encoding::Thrift).await,
-        None => register(server, &credentials, Encoding::Thrift).await,
+    if let Some(code) = &place.invitation_code {
+        return register_with_code(&place.server, &credentials, code, Encoding::Thrift).await;
     }
+    if let Some(cluster) = &place.administered
+        && matches!(
+            cluster.registration().await,
+            Some(Registration::Open | Registration::Invitation)
+        )
+    {
+        let (code, info) = match cluster.create_account(name, password).await {
+            Ok(Some(account)) => return Ok(account),
+            Ok(None) => (ErrorCode::HasExist, "the name is taken".to_owned()),
+            Err(failure) => (ErrorCode::Undefined, failure.to_string()),
+        };
+        let number = code.number();
+        return Err(AccountError::Refused(Rejection { number, info }));
+    }
+    register(&place.server, &credentials, Encoding::Thrift).await
 }
 
 /// Returns whether the refusal of a registration leaves a login to try.

@@ -47,9 +47,8 @@ pub(super) struct Login {
 }
 
 struct Attempt<'a> {
-    server: &'a Server,
+    place: &'a Place,
     name: &'a str,
-    invitation_code: Option<&'a str>,
     purpose: Purpose<'a>,
 }
 
@@ -62,17 +61,11 @@ pub(super) async fn open(
     name: &str,
     purpose: Purpose<'_>,
 ) -> Outcome<Login> {
-    let server = &place.server;
-    let attempt = Attempt {
-        server,
-        name,
-        invitation_code: place.invitation_code.as_deref(),
-        purpose,
-    };
+    let attempt = Attempt { place, name, purpose };
     if let Some(password) = &place.password {
         return attempt.with_password(password).await;
     }
-    let refusal = match attempt.with_own_account(place).await? {
+    let refusal = match attempt.with_own_account().await? {
         Ok(login) => return Ok(login),
         Err(refusal) => refusal.filter(is_restricted),
     };
@@ -88,8 +81,8 @@ impl Attempt<'_> {
 
     /// Logs in with a generated password. The inner error means that the CLI does not own the account, and
     /// holds the server's refusal if the CLI has tried to register it.
-    async fn with_own_account(&self, place: &Place) -> Outcome<Result<Login, Option<Rejection>>> {
-        let (file, server) = place.accounts_file();
+    async fn with_own_account(&self) -> Outcome<Result<Login, Option<Rejection>>> {
+        let (file, server) = self.place.accounts_file();
         let mut accounts = Accounts::open(&file, &server)?;
         if let Some(account) = accounts.get(self.name) {
             match self.connect(account.password(), true).await {
@@ -101,10 +94,7 @@ impl Attempt<'_> {
         if !self.may_register() {
             return Ok(Err(None));
         }
-        let account = match accounts
-            .register(self.server, self.name, self.invitation_code)
-            .await?
-        {
+        let account = match accounts.register(self.place, self.name).await? {
             Ok(account) => account,
             Err(refusal) => return Ok(Err(Some(refusal))),
         };
@@ -123,7 +113,7 @@ impl Attempt<'_> {
             }
             outcome => return outcome.map_err(|error| self.failure(&error)),
         };
-        match sign_up(self.server, name, password, self.invitation_code).await {
+        match sign_up(self.place, name, password).await {
             Ok(_) => {
                 let login = self.connect(password, false).await;
                 login.map_err(|error| self.failure(&error))
@@ -145,7 +135,7 @@ impl Attempt<'_> {
     }
 
     async fn connect(&self, password: &str, is_generated: bool) -> Result<Login, Error> {
-        let mut options = options(self.server, self.name, password);
+        let mut options = options(&self.place.server, self.name, password);
         if !matches!(self.purpose, Purpose::Chat | Purpose::EncryptedChat(_)) {
             options.confirm = Confirm::ByApplication;
         }

@@ -26,8 +26,7 @@ const PATH: &str = "/invitation-codes";
 pub struct InvitationsDocument {
     /// Schema version of this document.
     pub schema_version: u32,
-    /// The tenant's `registration`, or else `accounts.registration`. Codes have an effect only if it is
-    /// `invitation`.
+    /// The mode of registration that applies to the domain. Codes have an effect only if it is `invitation`.
     pub registration: String,
     /// The valid codes, or the one that was created or revoked.
     pub codes: Vec<InvitationCode>,
@@ -148,7 +147,8 @@ fn print(
                     format!("Register at /chat#code={code}, or pass the code to tim chat --invitation-code.")
                 }
                 Some(domain) => format!(
-                    "It admits only clients that register in the domain {}.",
+                    "Register at /chat?tenant={}#code={code}. It admits only to the domain {}.",
+                    utf8_percent_encode(domain, NON_ALPHANUMERIC),
                     sanitize(domain)
                 ),
             });

@@ -10,6 +10,7 @@ pub(super) mod files;
 pub(super) mod program;
 mod several;
 
+use crate::admission::Administered;
 use crate::arguments::{Global, UpArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -45,6 +46,7 @@ enum Asked {
 /// The inputs for starting one cluster.
 struct Start<'a> {
     terminal: &'a Terminal,
+    global: &'a Global,
     arguments: &'a UpArguments,
     directory: LocalDirectory,
     source: Source,
@@ -90,6 +92,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &UpArguments) 
     let start = |(index, (source, loaded)): (usize, (Source, Loaded))| {
         let start = Start {
             terminal,
+            global,
             arguments,
             directory: directory.clone(),
             source,
@@ -375,7 +378,27 @@ impl Start<'_> {
             self.terminal
                 .result(format!("Listeners open to other machines: {}.", names.join(", ")));
         }
+        self.show_invitation(&seen).await;
         Ok(())
+    }
+
+    /// Prints a link with a code, unless clients on this machine register without one.
+    async fn show_invitation(&self, seen: &view::ClusterView) {
+        if let Some(page) = block::chat_page_url(seen)
+            && !self.exposure().admits_local_clients(&seen.cluster)
+        {
+            // The cluster is local, whatever these would select.
+            let global = Global {
+                context: None,
+                namespace: None,
+                is_plugin: false,
+                ..self.global.clone()
+            };
+            let administered = Administered::new(&global, &seen.cluster.name_any());
+            for line in administered.invitation(&page).await {
+                self.terminal.result(line);
+            }
+        }
     }
 
     fn block_context(&self) -> block::Context {

@@ -3,6 +3,7 @@
 use super::site::{LABEL, Owner, RELEASE, Site};
 use super::tool::{output, output_for};
 use super::{images, loader};
+use crate::admission::Administered;
 use crate::arguments::{Global, StatusArguments, UpArguments, WaitFor};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
@@ -88,7 +89,8 @@ pub async fn up(terminal: &Terminal, global: &Global, arguments: &UpArguments) -
     if arguments.detach {
         return Ok(Exit::Done);
     }
-    forward(terminal, &site, name, arguments.port).await
+    let administered = Administered::new(&global, name);
+    forward(terminal, &site, name, arguments.port, &administered).await
 }
 
 fn checkout() -> Outcome<PathBuf> {
@@ -247,7 +249,13 @@ fn suggest(terminal: &Terminal, site: &Site, global: &Global, observability: boo
     }
 }
 
-async fn forward(terminal: &Terminal, site: &Site, cluster: &str, port: Option<u16>) -> Outcome {
+async fn forward(
+    terminal: &Terminal,
+    site: &Site,
+    cluster: &str,
+    port: Option<u16>,
+    administered: &Administered,
+) -> Outcome {
     let file = Kubeconfig::read().map_err(|error| Failure::unexpected(&error))?;
     let connection = Connection::from_kubeconfig(file, Some(site.context.clone())).await;
     let mut connection = connection.map_err(|error| Failure::unexpected(&error))?;
@@ -261,6 +269,9 @@ async fn forward(terminal: &Terminal, site: &Site, cluster: &str, port: Option<u
     terminal.message(format!(
         "\nChat at http://{address}/chat, or connect to ws://{address}/tim"
     ));
+    for line in administered.invitation(&format!("http://{address}/chat")).await {
+        terminal.message(line);
+    }
     terminal.message("Ctrl-C ends the forwarding. The cluster keeps running.");
     interrupt.recv().await;
     Ok(Exit::Done)

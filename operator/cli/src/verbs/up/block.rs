@@ -282,12 +282,16 @@ fn suggestions(tries: Vec<(String, String)>) -> Vec<String> {
 
 /// Returns the suggestion to open the first node's chat page.
 fn chat_page(seen: &ClusterView) -> Option<(String, String)> {
+    let why = "chat as two users in a browser and trace each message".to_owned();
+    Some((format!("open {}", chat_page_url(seen)?), why))
+}
+
+pub(super) fn chat_page_url(seen: &ClusterView) -> Option<String> {
     let record = seen.nodes.iter().find_map(|node| node.record.as_ref())?;
     let scheme = if record.client_tls { "https" } else { "http" };
     let url = record.client_url();
     let (_, authority) = url.strip_suffix("/tim")?.split_once("://")?;
-    let why = "chat as two users in a browser and trace each message".to_owned();
-    Some((format!("open {scheme}://{authority}/chat"), why))
+    Some(format!("{scheme}://{authority}/chat"))
 }
 
 /// Returns the middle slot of the first range.

@@ -228,6 +228,9 @@ impl Group<'_> {
         for line in block::summary(&seen, &started, &self.start.block_context()) {
             self.start.terminal.result(line);
         }
+        for cluster in &seen {
+            self.start.show_invitation(cluster).await;
+        }
         Ok(true)
     }
 }
