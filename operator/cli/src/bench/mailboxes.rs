@@ -30,13 +30,13 @@ use voprf::{EvaluationElement, Group as _, Proof, Ristretto255, VoprfClient};
 
 /// The size of the smallest entry that a client writes.
 const ENTRY_BYTES_MIN: usize = 1024;
-/// Each pair takes two of an account's daily tokens.
-const PAIRS_PER_ACCOUNT: usize = 16;
+/// Each pair takes two of an account's daily tokens, which are 16 by default.
+const PAIRS_PER_ACCOUNT: usize = 8;
 const SETUPS_AT_ONCE: usize = 16;
 /// A reader fetches the pushed entries again, and so advances its position, after this many.
 const FETCH_ENTRIES: usize = 64;
 /// A reader trims its mailbox after this many bytes, which keeps it below the default limits.
-const TRIM_BYTES: usize = 4 << 20;
+const TRIM_BYTES: usize = 1 << 20;
 
 pub(super) fn failed(error: impl Display) -> Failure {
     Failure::new(&command_line::PRIVATE_CONTACT_FAILED, error.to_string())
