@@ -27,6 +27,7 @@ pub const FIELDS: &[&str] = &[
 /// Settings of the node, in the same form.
 pub const SETTINGS: &[&str] = &[
     "accounts",
+    "accounts.burn_unmarked_messages",
     "accounts.callback",
     "accounts.callback.url",
     "accounts.database.exists",

@@ -46,7 +46,7 @@ class Accounts:
                 yield {"type": "friendship", "account": self.named(number), "peer": self.named(other)}
 
     def room(self, name: str, founder: int) -> Figures:
-        return {"type": "room", "room": self.named(name), "founder": self.named(founder)}
+        return {"type": "room", "room": self.named(name), "founder": self.named(founder), "private": False}
 
     def member(self, name: str, number: int) -> Figures:
         return {"type": "member", "room": self.named(name), "account": self.named(number)}

@@ -80,6 +80,8 @@ struct About<'a> {
     non_friend_messages: bool,
     /// Whether users may erase other people's messages.
     erase_others_messages: bool,
+    /// Whether users may burn a message that is not marked as burnable.
+    burn_unmarked_messages: bool,
     /// Whether users may delete their own accounts.
     self_deletion: bool,
     /// Whether users may add private contacts.
@@ -128,6 +130,7 @@ async fn about(
             .and_then(|entry| entry.allow_non_friend_messages)
             .unwrap_or(config.accounts.allow_non_friend_messages),
         erase_others_messages: config.may_erase_others_messages(&tenant),
+        burn_unmarked_messages: config.accounts.burn_unmarked_messages,
         self_deletion: config.accounts.self_deletion,
         private_contacts: config.mailboxes.enabled,
         virtual_rooms: !edge.throttle.is_off(Command::VirtualRoom.number()),

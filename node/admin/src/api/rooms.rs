@@ -28,7 +28,8 @@ pub(super) struct NewRoom {
     founder: AccountRef,
     /// Room topic.
     topic: String,
-    /// Whether joining requires approval. If false, any account can join.
+    /// Whether joining requires approval. Default: true. If false, any account that has the room's ID can
+    /// join and read its history.
     private: Option<bool>,
     /// The founder's domain, if any.
     domain: Option<String>,
@@ -188,7 +189,7 @@ impl RoomChange {
     }
 }
 
-/// Creates a room with a founder. It is open unless `private` is set.
+/// Creates a room with a founder. It is private unless `private` is false.
 #[utoipa::path(post, path = "/api/v1/rooms", tag = "rooms", request_body = NewRoom, params(IdempotencyKey),
     operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
@@ -204,7 +205,7 @@ pub(super) async fn create(
     }
     let account = caller.account("founder", &given.founder).await?;
     let founder = Principal::administered(account.clone(), given.domain);
-    let private = given.private.unwrap_or_default();
+    let private = given.private.unwrap_or(true);
     let service = Arc::clone(&caller.service);
     let work = async move {
         let Some(key) = key else {
@@ -339,12 +340,10 @@ pub(super) async fn banned(
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.
 ///
-/// A private room needs the `admin` role. With `rooms.invitations_need_consent`, an account that is not a
-/// friend of `by` is only invited; `acceptInvitation` makes it a member. In a declared room, the account
-/// always becomes a member.
+/// The account becomes a member at once, without an invitation. A private room needs the `admin` role.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/members/{account}", tag = "rooms",
     operation_id = "pullIntoRoom", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID."), By),
-    responses((status = 204, description = "The account is a member, or invited."), OrProblem))]
+    responses((status = 204, description = "The account is a member."), OrProblem))]
 pub(super) async fn pull(
     caller: Caller<Operate>,
     Path((room, account)): Path<(RoomRef, AccountRef)>,

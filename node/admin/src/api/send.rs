@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tim_catalogue::configuration::MISSING_FIELD;
 use tim_node_service::tim;
 use tim_wire::extension::TimHistoryItem;
-use tim_wire::extension::message::{ATTACHMENT, MENTIONS, REPLY_TO};
+use tim_wire::extension::message::{ATTACHMENT, BURNABLE, MENTIONS, REPLY_TO};
 use tim_wire::structs::message_kind;
 use tim_wire::{Tid, TimMessage};
 use utoipa::ToSchema;
@@ -52,6 +52,9 @@ pub(super) struct NewMessage {
     mentions: Option<Vec<AccountRef>>,
     /// ID of a completed upload for the same conversation.
     attachment: Option<String>,
+    /// Allows the recipient of a direct message to burn it, which erases it for both accounts. Default:
+    /// false.
+    burnable: Option<bool>,
 }
 
 /// The message that is stored under an ID.
@@ -113,7 +116,11 @@ impl NewMessage {
             mentions,
             attachment: self.attachment,
         };
-        let extend = references.added_to(self.extend.unwrap_or_default())?;
+        let mut extend = self.extend.unwrap_or_default();
+        if self.burnable == Some(true) {
+            extend.insert(BURNABLE.to_owned(), "1".to_owned());
+        }
+        let extend = references.added_to(extend)?;
         let operation = tim::system_operation(self.operation.unwrap_or_default());
         let data = self.data.map(|data| bytes("data", &data)).transpose()?;
         Ok(TimMessage {

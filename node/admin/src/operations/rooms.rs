@@ -146,9 +146,9 @@ pub(crate) async fn create(
     }
 }
 
-/// Returns whether a call's `gtype` means a private room. Any other value means an open one.
-pub(crate) fn is_private(gtype: i64) -> bool {
-    gtype == i64::from(tim::PRIVATE_ROOM)
+/// Returns whether a call's `gtype` means a private room. A room is open only if the call says so.
+pub(crate) fn is_private(gtype: Option<i64>) -> bool {
+    gtype != Some(i64::from(tim::OPEN_ROOM))
 }
 
 /// Changes a room's description, managers or founder.

@@ -231,7 +231,7 @@ async fn is_member(caller: &Caller<Admin>, given: ToNode) -> Result<Ack, Problem
 async fn create(caller: &Caller<Admin>, given: CreateRoom) -> Result<Ack, Problem> {
     let founder = actor(given.node, given.domain)?;
     let account = founder.account.clone();
-    let private = rooms::is_private(i64::from(given.gtype.unwrap_or_default()));
+    let private = rooms::is_private(given.gtype.map(i64::from));
     let topic = text("topic", given.topic)?;
     let work = rooms::create(Arc::clone(&caller.service), founder, topic, private);
     let made = caller.make("create_room", &account, work, |concerned, room| {

@@ -57,7 +57,7 @@ async fn try_new_room(Call { caller, input }: Call) -> Result<Ack, Problem> {
     let founder = rooms::actor("node", &input.text("node")?, input.optional_text("domain")?)?;
     let account = founder.account.clone();
     let topic = input.text("topic")?;
-    let private = input.optional_number("gtype")?.is_some_and(rooms::is_private);
+    let private = rooms::is_private(input.optional_number("gtype")?);
     let work = rooms::create(Arc::clone(&caller.service), founder, topic, private);
     let made = caller.make("create_room", &account, work, |concerned, room| {
         concerned.room(room.as_str())

@@ -68,6 +68,7 @@ pub(crate) fn item(message: &TimMessage) -> Item {
             _ => Protection::Unverified,
         },
         is_forwarded: key(keys::FORWARDED).is_some(),
+        is_burnable: key(keys::BURNABLE).is_some_and(|value| value == "1"),
         is_incomplete: key(keys::INCOMPLETE).is_some(),
         data: message
             .data_binary

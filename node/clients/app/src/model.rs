@@ -220,6 +220,10 @@ pub struct Item {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "uniffi", uniffi(default = []))]
     pub added_mentions: Vec<String>,
+    /// Whether its sender allows the recipient to burn it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_burnable: bool,
 }
 
 /// The state of a timeline apart from its items.
@@ -313,6 +317,9 @@ pub struct Outgoing {
     /// A small version of the file. It takes the place of `data`.
     #[cfg_attr(feature = "uniffi", uniffi(default = None))]
     pub thumbnail: Option<Thumbnail>,
+    /// Allows the recipient of a direct message to burn it. It has no effect between addresses.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_burnable: bool,
 }
 
 impl Outgoing {

@@ -21,7 +21,7 @@ pub(crate) async fn send_plain(
     let mut extend = app_keys(&unsent.item);
     let item = &unsent.item;
     if unsent.action == Action::Message {
-        extend.extend(mentions(item));
+        extend.extend(message_keys(item));
         extend.extend(
             item.reply_to
                 .map(|mid| (keys::REPLY_TO.to_owned(), mid.to_string())),
@@ -72,9 +72,13 @@ pub(crate) fn app_keys(item: &Item) -> BTreeMap<String, String> {
     item.extend.clone().into_iter().collect()
 }
 
-pub(crate) fn mentions(item: &Item) -> BTreeMap<String, String> {
+/// Returns the keys that an edit cannot change: the mentions, and the mark of a burnable message.
+pub(crate) fn message_keys(item: &Item) -> BTreeMap<String, String> {
     let entry = (!item.mentions.is_empty()).then(|| (keys::MENTIONS.to_owned(), item.mentions.join(",")));
-    entry.into_iter().collect()
+    let mark = item
+        .is_burnable
+        .then(|| (keys::BURNABLE.to_owned(), "1".to_owned()));
+    entry.into_iter().chain(mark).collect()
 }
 
 pub(crate) fn added_mentions(item: &Item) -> Option<(String, String)> {

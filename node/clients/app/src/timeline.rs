@@ -95,6 +95,7 @@ impl Timeline {
         let mut unsent = entry(Action::Message, Some(message.text));
         unsent.item.reply_to = message.reply_to;
         unsent.item.mentions = message.mentions;
+        unsent.item.is_burnable = message.is_burnable;
         unsent.item.data = message.data;
         unsent.item.udtype = message.udtype;
         unsent.item.extend = message.extend;

@@ -20,7 +20,8 @@ impl Client {
         self.erase(to, mid, operation::REVOKE).await
     }
 
-    /// Burns a message, by its number (`mid`), after it was read: it is erased on both sides.
+    /// Burns a message, by its number (`mid`), after it was read: it is erased on both sides. By default, its
+    /// sender must have marked it; see [`Self::send_burnable`].
     ///
     /// # Errors
     /// As [`Self::send_message`].

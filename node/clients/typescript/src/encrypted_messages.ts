@@ -134,9 +134,9 @@ export class EncryptedMessages {
         }
       }
       // History keeps only an edit's ciphertext, so it repeats the fields that an edit cannot change.
-      const { replyTo, attachment, mentions, forwarded } =
+      const { replyTo, attachment, mentions, forwarded, burnable } =
         odType === OdType.Edit ? ((await original()) ?? {}) : content;
-      const whole = { ...content, replyTo, attachment, mentions, forwarded };
+      const whole = { ...content, replyTo, attachment, mentions, forwarded, burnable };
       return this.#sendEncrypted(to, { ...outgoing, content: whole }, submit).catch((error) => {
         // An account that may not send can still remove its reaction, without encryption.
         const isForbidden = error?.code === Code.Forbidden || error?.code === Code.Blocked;
@@ -234,10 +234,10 @@ export class EncryptedMessages {
     submit: (content: Content) => Promise<Message>,
   ): Promise<Message> {
     const [chat, plaintext] = [toTarget(to), toPlaintext(odType, content, mid)];
-    const { attachment, mentions, addedMentions }: Content =
+    const { attachment, mentions, addedMentions, burnable }: Content =
       odType === OdType.Edit ? { addedMentions: content.addedMentions } : content;
-    // The server counts mentions and wakes their devices, so it gets a copy. Other clusters would reject it.
-    const mentioned = isNetworkId(this.#host.account()) ? {} : { mentions, addedMentions };
+    // The server counts mentions and authorises burns, so it gets a copy. Other clusters would reject it.
+    const shared = isNetworkId(this.#host.account()) ? {} : { mentions, addedMentions, burnable };
     const ring = content.extend?.[RING] && !isNetworkId(this.#host.account()) && { [RING]: "1" };
     const fields = { chat, content: plaintext, messageId: id };
     for (let attempt = 1; ; attempt++) {
@@ -247,7 +247,7 @@ export class EncryptedMessages {
       );
       try {
         const frame = { text: PLACEHOLDER, data: fromBase64(data), extend: { [KEY_EPOCH]: epoch, ...ring } };
-        const echo = await submit({ ...frame, udtype: content.udtype, attachment, ...mentioned });
+        const echo = await submit({ ...frame, udtype: content.udtype, attachment, ...shared });
         // The message is stored, so a failure to record that must not fail the call.
         if (odType === OdType.Message) await this.#keys.run("sent", { chat, mid: echo.mid }).catch(() => {});
         const decrypted = { result: "content", content: plaintext, verified: true, retired: false } as const;
@@ -302,7 +302,13 @@ function toPlaintext(odType: number, content: Content, target?: number): Plainte
 /** Returns the fields that replace the frame's. Nothing that the sender has not authenticated remains. */
 function toBody(frame: Body, { decrypted, explanation = "" }: Explained): Body {
   if (decrypted.result === "plain") return frame;
-  const unmarked = { mentions: undefined, addedMentions: undefined, forwarded: undefined, incomplete: undefined };
+  const unmarked = {
+    mentions: undefined,
+    addedMentions: undefined,
+    forwarded: undefined,
+    burnable: undefined,
+    incomplete: undefined,
+  };
   const empty = { text: undefined, data: undefined, extend: undefined, replyTo: undefined, attachment: undefined };
   if (decrypted.result === "unreadable") {
     return { ...empty, ...unmarked, unreadable: { reason: decrypted.reason, explanation } };

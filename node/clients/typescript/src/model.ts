@@ -64,6 +64,8 @@ export interface Content {
   addedMentions?: string[] | "everyone";
   /** Set if the sender has copied the message from another conversation. */
   forwarded?: boolean;
+  /** Allows the recipient of a direct message to `burn` it. It has no effect between addresses. */
+  burnable?: boolean;
 }
 
 /** A message, edit or reaction on its way out. `mid` is its target, and `id` the one that the application has chosen. */
@@ -261,6 +263,7 @@ const Key = {
   Mentions: "tim.mentions",
   AddedMentions: "tim.added_mentions",
   Forwarded: "tim.forwarded",
+  Burnable: "tim.burnable",
   Bot: "tim.bot",
   Deleted: "tim.deleted",
   Handle: "tim.handle",
@@ -284,26 +287,34 @@ export const mentionsAccount = (
 ): boolean =>
   from !== account && [mentions, addedMentions].some((each) => each === "everyone" || each?.includes(account));
 
-/** Returns `extend` with the mentions and `forwarded`, which it holds in both plain and encrypted messages. */
-export function toExtend({ extend, mentions, addedMentions, forwarded }: Content): Content["extend"] {
+/** Returns `extend` with the mentions and the marks, which it holds in both plain and encrypted messages. */
+export function toExtend({ extend, mentions, addedMentions, forwarded, burnable }: Content): Content["extend"] {
   const add = (key: string, value: Mentions = []) => {
     if (value.length > 0) extend = { ...extend, [key]: value === "everyone" ? EVERYONE : value.join() };
   };
   add(Key.Mentions, mentions);
   add(Key.AddedMentions, addedMentions);
+  if (burnable) extend = { ...extend, [Key.Burnable]: "1" };
   return forwarded ? { ...extend, [Key.Forwarded]: "1" } : extend;
 }
 
 /** The inverse of `toExtend`. */
 export function fromExtend(
   keys: Content["extend"] = {},
-): Pick<Content, "extend" | "mentions" | "addedMentions" | "forwarded"> {
-  const { [Key.Mentions]: accounts, [Key.AddedMentions]: added, [Key.Forwarded]: forwarded, ...extend } = keys;
+): Pick<Content, "extend" | "mentions" | "addedMentions" | "forwarded" | "burnable"> {
+  const {
+    [Key.Mentions]: accounts,
+    [Key.AddedMentions]: added,
+    [Key.Forwarded]: forwarded,
+    [Key.Burnable]: burnable,
+    ...extend
+  } = keys;
   return {
     extend: Object.keys(extend).length > 0 ? extend : undefined,
     ...(accounts && { mentions: toMentions(accounts) }),
     ...(added && { addedMentions: toMentions(added) }),
     ...(forwarded === "1" && { forwarded: true }),
+    ...(burnable === "1" && { burnable: true }),
   };
 }
 

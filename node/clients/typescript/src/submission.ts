@@ -27,8 +27,21 @@ export async function submit<File extends Upload>(
       await channel.uploading(upload);
     }
     // These are read only now, because a rewind during the upload removes the reply target.
-    const { text, data, udtype, extend, mentions, replyTo, forwarded, attachment = upload?.attachment } = item;
-    const echo = await channel.send({ text, data, udtype, extend, mentions, replyTo, forwarded, attachment }, { id });
+    const {
+      text,
+      data,
+      udtype,
+      extend,
+      mentions,
+      replyTo,
+      forwarded,
+      burnable,
+      attachment = upload?.attachment,
+    } = item;
+    const echo = await channel.send(
+      { text, data, udtype, extend, mentions, replyTo, forwarded, burnable, attachment },
+      { id },
+    );
     timeline.add(echo, item);
     return echo;
   } catch (error) {

@@ -60,7 +60,7 @@ const UNSENT = Number.MAX_SAFE_INTEGER;
 /** From here on, a `mid` is a clock. A rewind does not repeat it, but another cluster can choose the same one. */
 const REPLICATED_MID_MIN = 2 ** 32;
 const NO_CONTENT = Object.fromEntries(
-  "text data udtype extend extra replyTo attachment mentions addedMentions forwarded incomplete editedAt editedAtNs unreadable"
+  "text data udtype extend extra replyTo attachment mentions addedMentions forwarded burnable incomplete editedAt editedAtNs unreadable"
     .split(" ")
     .map((name) => [name, undefined]),
 );

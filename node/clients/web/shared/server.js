@@ -4,7 +4,7 @@ import { button, byId } from "./dom.js";
 import { t } from "./i18n.js";
 import { currentLogin, dropProviderTokens, pendingSignOn, savedAbout } from "./storage.js";
 
-/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, eraseOthersMessages: boolean, selfDeletion?: boolean, privateContacts?: boolean, assignedReach?: boolean, virtualRooms?: boolean, nodes: {name: string, mark: number}[], page?: string, providers?: import("@timcluster/client").SignOnProvider[]}} About */
+/** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, eraseOthersMessages: boolean, burnUnmarkedMessages?: boolean, selfDeletion?: boolean, privateContacts?: boolean, assignedReach?: boolean, virtualRooms?: boolean, nodes: {name: string, mark: number}[], page?: string, providers?: import("@timcluster/client").SignOnProvider[]}} About */
 
 /** Relative to the page, so that it works under a proxy's path prefix. */
 export const socketUrl = new URL("tim", location.href).href.replace(/^http/, "ws");

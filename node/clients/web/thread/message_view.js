@@ -48,6 +48,7 @@ import { textView } from "../text/text_view.js";
  * @property {Conversation} conversation
  * @property {() => boolean} canWrite
  * @property {boolean} mayEraseOthers
+ * @property {boolean} burnsUnmarked
  * @property {(mode: "reply" | "edit", item: Item) => void} compose
  * @property {(mid: number) => void} jumpTo
  * @property {() => void} stay Keeps the scroll position after the user has resized a message.
@@ -276,7 +277,7 @@ function names(chat, accounts) {
 }
 
 /** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
-function showActions({ chat, conversation, canWrite, mayEraseOthers, compose }, item, anchor) {
+function showActions({ chat, conversation, canWrite, mayEraseOthers, burnsUnmarked, compose }, item, anchor) {
   const [{ id, text, upload, state }, { timeline }] = [item, chat.thread(conversation)];
   const discard = { label: t`Discard`, run: () => attempt(timeline.cancel(id)), danger: true };
   if (state === "sending") return showMenu(anchor, [upload ? { ...discard, label: t`Cancel upload` } : discard]);
@@ -331,7 +332,8 @@ function showActions({ chat, conversation, canWrite, mayEraseOthers, compose }, 
   if (isOnServer && !isMine) {
     actions.push({ label: t`Report`, run: () => attempt(report(chat, conversation, item, isCurrent)), danger: true });
   }
-  if (isMine || (mayEraseOthers && ((account !== undefined && isOnServer) || moderator))) {
+  const mayBurn = account !== undefined && isOnServer && (burnsUnmarked || (item.burnable && !chat.isAddress));
+  if (isMine || (mayEraseOthers && (mayBurn || moderator))) {
     actions.push({ label: t`Delete`, run: erase, danger: true });
   }
   /** @param {string} emoji */

@@ -140,6 +140,7 @@ export class ThreadView {
       conversation,
       canWrite: () => !this.#composer.form.hidden,
       mayEraseOthers,
+      burnsUnmarked: about.burnUnmarkedMessages === true,
       compose: this.#composer.compose,
       jumpTo: (mid) => this.jumpTo(mid),
       stay: () => {

@@ -211,6 +211,10 @@ pub struct Block {
     pub peer: Id,
 }
 
+const fn private_by_default() -> bool {
+    true
+}
+
 /// A room. Its founder is a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -223,8 +227,8 @@ pub struct Room {
     /// Whether it belongs to a backend, under the name in `room`. It is then private. Since version 4.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub declared: bool,
-    /// Whether joining needs approval.
-    #[serde(default)]
+    /// Whether joining needs approval. Default: true.
+    #[serde(default = "private_by_default")]
     pub private: bool,
     /// Whether it is closed to new messages and members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,4 +1,5 @@
-//! Enforces `erase_others_messages`, which can keep users from erasing other people's messages.
+//! Enforces `erase_others_messages`, which can keep users from erasing other people's messages, and the mark
+//! that a message needs to be burnt.
 //!
 //! Three requests of a user do that: a burn, a leader's revoke, and the dissolution of a room. The node that
 //! takes the request checks it, because a home knows no tenant's settings. What another data centre or
@@ -10,21 +11,49 @@ use crate::error::Error;
 use crate::principal::Principal;
 use crate::tenants::settings::tenant_for;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
-use tim_core::conversation::{Refusal, RoomOperation};
+use tim_core::conversation::{Entry, Refusal, RoomOperation};
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_core::placement;
 use tim_federation::Address;
+use tim_node_runtime::session::Envelope;
 use tim_store::Host;
 use tim_wire::ErrorCode;
+use tim_wire::extension::message::BURNABLE;
 
 impl AccessControl {
-    /// Refuses a burn, except in the account's conversation with itself.
+    /// Refuses a burn that the settings or the message's author do not allow. An account's conversation with
+    /// itself has no other author.
     #[crate::boxed]
-    pub(crate) async fn check_burn(&self, from: &Principal, peer: &AccountId) -> Result<(), Error> {
-        if *peer == from.account || self.may_erase_others(from).await? {
+    pub(crate) async fn check_burn(&self, from: &Principal, peer: &AccountId, mid: Mid) -> Result<(), Error> {
+        if *peer == from.account {
             return Ok(());
         }
-        Err(refusal("ask the author or an administrator to delete it"))
+        if !self.may_erase_others(from).await? {
+            return Err(refusal("ask the author or an administrator to delete it"));
+        }
+        if self.runtime.config.accounts.burn_unmarked_messages {
+            return Ok(());
+        }
+        let conversation = placement::direct_conversation(&from.account, peer);
+        let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
+        // A missing message is refused here too, because it may exist by the time that the home decides.
+        let message = entry
+            .filter(|entry| entry.kind.is_message())
+            .ok_or(Refusal::NoSuchMessage)?;
+        if is_burnable(&message) {
+            return Ok(());
+        }
+        let visibility = self.readable(&from.account, &Chat::Peer(peer.clone())).await?;
+        if !visibility.shows(&message) {
+            return Err(Refusal::NoSuchMessage.into());
+        }
+        let detail = "the author has not marked this message as burnable (tim.burnable): ask the author to \
+                      revoke it, or clear the conversation for yourself";
+        Err(Error::refused(
+            ErrorCode::PermissionDenied,
+            &REFUSED_BY_A_RULE,
+            detail,
+        ))
     }
 
     /// Refuses a revoke in a room, unless the message is the caller's own.
@@ -85,6 +114,12 @@ impl AccessControl {
             None => config.accounts.erase_others_messages,
         })
     }
+}
+
+fn is_burnable(entry: &Entry) -> bool {
+    let message = Envelope::open(&entry.body).and_then(Envelope::message).ok();
+    let extend = message.and_then(|message| message.extend).unwrap_or_default();
+    extend.get(BURNABLE).is_some_and(|value| value == "1")
 }
 
 fn refusal(remedy: &str) -> Error {

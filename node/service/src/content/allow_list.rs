@@ -11,9 +11,9 @@ use std::borrow::Cow;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::{
-    ADDED_MENTIONS, ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, CONTENT_WITHHELD,
-    EDIT, ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE, KEY_EPOCH, MENTIONS, REACTION, REPLY_TO,
-    TRUNCATED,
+    ADDED_MENTIONS, ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, BURNABLE,
+    CONTENT_WITHHELD, EDIT, ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE, KEY_EPOCH, MENTIONS,
+    REACTION, REPLY_TO, TRUNCATED,
 };
 use tim_wire::structs::message_kind;
 use tim_wire::structs::operation::{APPLICATION_FIRST, BUSINESS, NORMAL, STREAM};
@@ -178,7 +178,7 @@ pub(crate) fn is_encrypted(message: &TimMessage) -> bool {
 fn outlasts_replacement(key: &str, value: &str) -> bool {
     match key {
         REPLY_TO | MENTIONS | ADDED_MENTIONS | ATTACHMENT => true,
-        FORWARDED => value == "1",
+        FORWARDED | BURNABLE => value == "1",
         _ => SERVER_KEYS.contains(&key),
     }
 }
@@ -349,6 +349,7 @@ mod tests {
             (ATTACHMENT, "a"),
             (ATTACHMENT_NAME, "b"),
             (FORWARDED, "1"),
+            (BURNABLE, "1"),
         ];
         let mentions = format!("rude words,{bob}");
         let given = [

@@ -148,7 +148,7 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "not_theirs",
             "the account is not allowed to erase or edit this message",
             "only the sender can edit it; the sender, or a room member of a higher rank, can revoke it with \
-             command 92; the recipient can burn it with command 93",
+             command 92; the recipient can burn a burnable one with command 93",
         ),
         Refusal::NotAMember => rule(
             "not_a_member",

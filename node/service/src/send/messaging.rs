@@ -54,8 +54,8 @@ impl SendPath {
         operation: Operation,
         erases_own: bool,
     ) -> Result<bool, Error> {
-        if matches!(operation, Operation::Burn(_)) {
-            self.access.check_burn(from, to).await?;
+        if let Operation::Burn(mid) = operation {
+            self.access.check_burn(from, to, mid).await?;
         }
         let burnt = match operation {
             Operation::Burn(mid) if !from.is_administered => Some(mid),

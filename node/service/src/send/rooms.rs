@@ -230,7 +230,7 @@ impl SendPath {
                 _ => databases.room_member(room, &from.account).await,
             }
         };
-        let consent = (operation == Pull).then(|| self.needs_consent(&from.account, target));
+        let consent = (operation == Pull).then(|| self.needs_consent(from, target));
         let is_blocked = self.is_blocked(&from.account, (&found, target), operation);
         let (is_blocked, sender_row, consent) =
             join3(is_blocked, sender_row, OptionFuture::from(consent)).await;

@@ -75,10 +75,12 @@ impl SendPath {
         self.limit_rooms((&from.account, owner), room, joins).await
     }
 
-    /// Returns whether adding `invitee` to a room must be an invitation.
-    pub(super) async fn needs_consent(&self, sender: &AccountId, invitee: &AccountId) -> Result<bool, Error> {
+    /// Returns whether adding `invitee` to a room must be an invitation. An administrator always adds it.
+    pub(super) async fn needs_consent(&self, from: &Principal, invitee: &AccountId) -> Result<bool, Error> {
+        let sender = &from.account;
         // An address has consented before it can be added.
         let is_required = self.runtime.config.rooms.invitations_need_consent
+            && !from.is_administered
             && sender != invitee
             && !self.accounts.is_address(invitee);
         Ok(is_required && !self.accounts.are_friends(invitee, sender).await?)

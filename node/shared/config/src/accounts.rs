@@ -48,6 +48,9 @@ pub struct Accounts {
     /// Allows users to erase other people's messages: to burn a received direct message, to revoke a member's
     /// message as a room's leader, and to dissolve a room. Authors and administrators can always erase them.
     pub erase_others_messages: bool,
+    /// Allows a recipient to burn any direct message, as in upstream tim. If false, it can burn only those
+    /// that their sender has marked as burnable. Both need `erase_others_messages`.
+    pub burn_unmarked_messages: bool,
     /// Lifetime of a device credential, with which a client stays logged in, in seconds. A lower value also
     /// applies to existing credentials, and 0 disables them. Bot credentials are not affected.
     pub device_credential_seconds: u64,
@@ -174,6 +177,7 @@ impl Default for Accounts {
             password_login: true,
             self_deletion: true,
             erase_others_messages: true,
+            burn_unmarked_messages: false,
             device_credential_seconds: 90 * 86_400,
             find_by_name: true,
             database: UserDatabase::default(),

@@ -20,6 +20,11 @@ struct Rule {
 /// Sorted by key.
 static RULES: &[Rule] = &[
     Rule {
+        key: "accounts.burn_unmarked_messages",
+        applies: |config| config.accounts.burn_unmarked_messages,
+        effect: "a recipient can erase any direct message from its sender's history",
+    },
+    Rule {
         key: "accounts.registration",
         applies: |config| {
             config
@@ -55,6 +60,11 @@ static RULES: &[Rule] = &[
         key: "mailboxes.total_bytes_max",
         applies: |config| config.mailboxes.enabled && config.mailboxes.total_bytes_max == 0,
         effect: "mailboxes can fill the databases",
+    },
+    Rule {
+        key: "rooms.invitations_need_consent",
+        applies: |config| !config.rooms.invitations_need_consent,
+        effect: "any account can write to any other by adding it to a room",
     },
     Rule {
         key: "security.profile",
@@ -160,12 +170,14 @@ mod tests {
         let open = ("accounts.registration", "open");
         // The first setting of each case is the listed one.
         let cases: &[&[(&str, &str)]] = &[
+            &[("accounts.burn_unmarked_messages", "true")],
             &[open],
             &[("accounts.users", "anyone")],
             &[("admin.tim_api_accepts_registered_names", "true")],
             &[("limits.failed_logins_per_address_per_minute", "0")],
             &[("limits.registrations_per_address_per_minute", "0"), open],
             &[("mailboxes.total_bytes_max", "0")],
+            &[("rooms.invitations_need_consent", "false")],
             &[("security.profile", "compatible")],
         ];
         assert_eq!(cases.len(), RULES.len());

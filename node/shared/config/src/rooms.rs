@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct Rooms {
     /// If true, an account that a non-friend adds to a room is only invited, and becomes a member when it
-    /// accepts. This also applies to the admin APIs. If false, as in upstream tim, any account can reach any
-    /// other through a room.
+    /// accepts. The admin APIs always add the account. If false, as in upstream tim, any account can reach
+    /// any other through a room.
     pub invitations_need_consent: bool,
     /// Maximum unanswered invitations per invited account. Further ones fail with 4111.
     pub open_invitations_max: u32,
@@ -19,7 +19,7 @@ pub struct Rooms {
 impl Default for Rooms {
     fn default() -> Self {
         Self {
-            invitations_need_consent: false,
+            invitations_need_consent: true,
             open_invitations_max: 100,
         }
     }

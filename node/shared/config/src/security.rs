@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The habits of upstream tim.
 const COMPATIBLE: &str = r#"
+accounts.burn_unmarked_messages = true
 accounts.registration = "open"
 admin.tim_api_accepts_registered_names = true
 limits.failed_logins_per_address_per_minute = 600
@@ -11,6 +12,7 @@ limits.registrations_per_address_per_minute = 600
 mailboxes.bytes_max = 16777216 # 16 MiB
 mailboxes.tokens_per_day = 64
 mailboxes.total_bytes_max = 0
+rooms.invitations_need_consent = false
 sessions.per_account_max = 1
 sessions.per_device_class_max = 1
 "#;
@@ -20,7 +22,6 @@ const PUBLIC: &str = r#"
 accounts.registration = "invitation"
 attachments.total_bytes_max = 17179869184 # 16 GiB
 limits.stored_bytes_per_account_max = 268435456 # 256 MiB
-rooms.invitations_need_consent = true
 "#;
 
 /// Like [`PUBLIC`], it holds no key that account IDs depend on.

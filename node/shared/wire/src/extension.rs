@@ -127,6 +127,8 @@ pub mod message {
     pub const EVERYONE: &str = "*";
     /// Key of `extend`: with the value `1`, the sender has copied this message from another conversation.
     pub const FORWARDED: &str = "tim.forwarded";
+    /// Key of `extend`: with the value `1`, the sender allows the recipient to burn this direct message.
+    pub const BURNABLE: &str = "tim.burnable";
     /// Key of `extend`, set by the server: the writer of this streamed message stopped before it had
     /// finished.
     pub const INCOMPLETE: &str = "tim.incomplete";

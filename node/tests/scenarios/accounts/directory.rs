@@ -297,7 +297,11 @@ async fn each_person_joins_the_default_rooms_of_its_tenant_once() {
 
     // Rooms are joined in order, so Carol would be back in the first before she is in the last.
     let existing = it
-        .must("POST", "/rooms", json!({"founder": alice.id, "topic": "Old"}))
+        .must(
+            "POST",
+            "/rooms",
+            json!({"founder": alice.id, "topic": "Old", "private": false}),
+        )
         .await;
     let existing = existing["room"].as_str().unwrap();
     it.cluster.extra += &format!("default_room_ids = [\"missing\", {existing:?}]\n");

@@ -127,7 +127,7 @@ async fn roster_changes_notify_as_client_requests_do() {
 async fn rooms_are_created_joined_transferred_and_deleted() {
     let mut people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
-    let founding = json!({"founder": alice, "topic": "plans", "private": true});
+    let founding = json!({"founder": alice, "topic": "plans"});
     let (code, made) = people.does("POST", "/rooms", founding).await;
     assert_eq!(code, 201, "{made}");
     let room = made["room"].as_str().unwrap().to_owned();
@@ -203,7 +203,7 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
 async fn calls_have_the_permissions_of_the_account() {
     let people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
-    let founding = json!({"founder": alice, "topic": "open"});
+    let founding = json!({"founder": alice, "topic": "open", "private": false});
     let (_, made) = people.does("POST", "/rooms", founding).await;
     let path = format!("/rooms/{}", made["room"].as_str().unwrap());
     for (method, path, code, cause) in [
@@ -246,11 +246,7 @@ async fn tim_2_0_api_manages_rooms_and_rosters() {
     let [alice, bob, carol] = people.ids.clone();
     let it = &people.it;
     let call = async |path: &str, body: Value| it.post(path, JSON, &body.to_string()).await.1;
-    let made = call(
-        "/timNewRoom",
-        json!({"node": alice, "topic": "plans", "gtype": 1}),
-    )
-    .await;
+    let made = call("/timNewRoom", json!({"node": alice, "topic": "plans"})).await;
     let room = made["n"].as_str().unwrap().to_owned();
     let form = format!("unode={alice}&gnode={room}&roombean=%7B%22topic%22%3A%22more%22%7D");
     let (_, changed) = it.post("/timModifyRoomInfo", FORM, &form).await;
@@ -302,8 +298,7 @@ async fn tim_2_0_api_manages_rooms_and_rosters() {
     let blocked = call("/timBlockRoomList", json!({"fromnode": carol})).await;
     assert_eq!(blocked, json!({"nodelist": [room]}));
     assert_eq!(call("/timCancelRoom", own(&alice)).await["ok"], json!(true));
-    // A room without a type is open.
-    let made = call("/timNewRoom", json!({"node": alice, "topic": "all"})).await;
+    let made = call("/timNewRoom", json!({"node": alice, "topic": "all", "gtype": 2})).await;
     let joined = call("/timAddRoom", json!({"fromnode": bob, "room": made["n"]})).await;
     assert_eq!(joined["ok"], json!(true), "{made} {joined}");
     people.clients[1].notice(business::PASS_ROOM).await;

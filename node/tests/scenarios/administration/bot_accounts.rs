@@ -4,6 +4,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::messenger::request;
+use crate::support::people::PRIVATE;
 use crate::support::person::{business_request, by_token, direct, nodes_query, profile_change};
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
@@ -77,17 +78,11 @@ async fn post(it: &Administered, from: &str, body: Value) -> Value {
     done(it, "POST", &format!("/accounts/{from}/messages"), body).await["message"].clone()
 }
 
-/// Creates a private room, and adds or invites an account.
-async fn room_with(it: &Administered, founder: &str, account: &str) -> String {
-    let body = json!({"founder": founder, "topic": "topic", "private": true});
-    let room = text(&done(it, "POST", "/rooms", body).await["room"]);
-    done(
-        it,
-        "PUT",
-        &format!("/rooms/{room}/members/{account}"),
-        Value::Null,
-    )
-    .await;
+/// Creates a private room, to which `alice` invites an account.
+async fn room_inviting(it: &Administered, alice: &str, account: &str) -> String {
+    let mut alice = it.cluster.person_with_id(0, "alice", alice).await;
+    let room = alice.new_room(PRIVATE, &[account]).await;
+    alice.close().await;
     room
 }
 
@@ -167,7 +162,7 @@ async fn bot_joins_only_when_asked_and_reads_and_deletes_only_its_own() {
         .await;
     assert_eq!((status, &problem["code"]), (409, &json!("TIM-P170")));
 
-    let room = room_with(&it, &alice, &bot.id).await;
+    let room = room_inviting(&it, &alice, &bot.id).await;
     let file = json!({"room": room, "name": "a.txt", "size": 2});
     let upload = done(&it, "POST", &format!("/accounts/{alice}/attachments"), file).await;
     let port = it.cluster.port(0);
@@ -337,7 +332,7 @@ async fn each_webhook_gets_only_its_bots_events_despite_a_failing_one() {
         .until("a failure", |it| !it.requests("/hook").is_empty())
         .await;
 
-    let room = room_with(&it, &alice, &bot.id).await;
+    let room = room_inviting(&it, &alice, &bot.id).await;
     post(
         &it,
         &alice,

@@ -79,7 +79,7 @@ impl Source {
         let account = |name| json!({"type": "account", "account": {"name": name, "domain": DOMAIN}, "passwordHash": self.password_hash});
         let mut records = Vec::from(PEOPLE.map(account));
         records.push(json!({"type": "block", "account": id("alice"), "peer": id("dave")}));
-        records.push(json!({"type": "room", "room": room(), "founder": id("alice"), "topic": "old times"}));
+        records.push(json!({"type": "room", "room": room(), "founder": id("alice"), "topic": "old times", "private": false}));
         for name in ["bob", "carol"] {
             records.push(json!({"type": "friendship", "account": id("alice"), "peer": id(name)}));
             records.push(json!({"type": "member", "room": room(), "account": id(name)}));

@@ -92,7 +92,7 @@ async fn populate(it: &Administered) -> String {
         json!({"type": "friendship", "account": id("alice"), "peer": id("bob")}),
         json!({"type": "friendship", "account": id("barred"), "peer": id("bob"), "state": "requested"}),
         json!({"type": "block", "account": id("alice"), "peer": id("barred")}),
-        json!({"type": "room", "room": room, "founder": id("alice"), "topic": long_topic(), "archived": true}),
+        json!({"type": "room", "room": room, "founder": id("alice"), "topic": long_topic(), "archived": true, "private": false}),
         json!({"type": "member", "room": room, "account": id("bob"), "role": "manager"}),
         json!({"type": "member", "room": room, "account": id("barred"), "role": "banned"}),
         json!({"type": "message", "id": 1, "from": id("gone"), "room": room, "sentAt": START_MS, "file": {"path": "a.txt"}}),
@@ -283,7 +283,7 @@ async fn erasure_reaches_the_other_data_center() {
         EAST,
         "POST",
         "/rooms",
-        json!({"founder": alice, "topic": long_topic()}),
+        json!({"founder": alice, "topic": long_topic(), "private": false}),
     )
     .await;
     call(

@@ -83,7 +83,7 @@ async fn only_one_kind_expires(server: Option<&Server>, kind: &str, key: &str) {
     );
     let it = Administered::start_on(cluster, &more).await;
     let (alice, bob) = it.cluster.friends("alice", "bob").await;
-    let founding = json!({"founder": alice, "topic": "the topic"});
+    let founding = json!({"founder": alice, "topic": "the topic", "private": false});
     let (_, made) = it.call(0, &it.operate, ("POST", "/rooms"), founding).await;
     let room = made["room"].as_str().unwrap().to_owned();
     let mut sender = it.cluster.login(0, "alice").await;

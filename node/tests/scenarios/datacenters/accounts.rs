@@ -398,7 +398,12 @@ async fn deleted_account_stays_detached_and_its_room_gets_one_founder() {
     let bob = sites.all[WEST].register(0, "bob").await;
     let carol = sites.all[WEST].register(0, "carol").await;
     let room = sites
-        .change(EAST, "POST", "/rooms", json!({"founder": alice, "topic": "ours"}))
+        .change(
+            EAST,
+            "POST",
+            "/rooms",
+            json!({"founder": alice, "topic": "ours", "private": false}),
+        )
         .await;
     let room = room["room"].as_str().unwrap();
     let room_path = |tail: &str| format!("/rooms/{room}{tail}");

@@ -77,7 +77,7 @@ impl Scene {
             carol,
             room: String::new(),
         };
-        let room = json!({"founder": scene.alice.id, "topic": "plans"});
+        let room = json!({"founder": scene.alice.id, "topic": "plans", "private": false});
         scene.room = scene.api("POST", "/rooms", room, 201).await["room"]
             .as_str()
             .unwrap()

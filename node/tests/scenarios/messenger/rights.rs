@@ -81,9 +81,8 @@ impl Scene {
     /// Adding a member fails, and changes nothing.
     async fn admit(&self, account: &str) {
         let path = format!("/rooms/{}/members/{account}", self.room);
-        self.it.api("PUT", &path, Value::Null).await;
-        let path = format!("/accounts/{account}/invitations/{}", self.room);
-        self.run(("PUT", path, Value::Null)).await;
+        let (status, problem) = self.it.api("PUT", &path, Value::Null).await;
+        assert!([204, 409].contains(&status), "{problem}");
     }
 
     /// Gives the manager all of its permissions.
@@ -201,8 +200,8 @@ async fn leaders_page_through_the_open_invitations() {
     let scene = Scene::start(PRIVATE).await;
     let other = scene.it.register("other").await;
     let (mut manager, mut guest) = scene.invite().await;
-    let path = format!("/rooms/{}/members/{other}", scene.room);
-    scene.run(("PUT", path, Value::Null)).await;
+    let mut founder = scene.log_in("founder").await;
+    founder.performs(PULL_ROOM, &scene.room, Some(&other)).await;
     let mut list = in_room(op::INVITATIONS, &scene.room);
     let mut found = BTreeSet::new();
     list.limit = Some(1);

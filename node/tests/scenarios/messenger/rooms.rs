@@ -6,10 +6,12 @@
 use crate::support::administered::Administered;
 use crate::support::messenger::{in_room, request};
 use crate::support::people::to_room;
+use crate::support::person::business_request;
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::extension::{TimRequest, event, op};
+use tim_wire::structs::business::PULL_ROOM;
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding};
 
@@ -44,22 +46,19 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
     let dave = it.register("dave").await;
     let ended = private_room(&it, &alice).await;
     let room = private_room(&it, &alice).await;
-    let add = format!("/rooms/{room}/members/{bob}");
     let links = format!("/rooms/{room}/links");
-    assert_eq!(
-        status(&it, "PUT", &format!("/rooms/{ended}/members/{bob}")).await,
-        204
-    );
-    let (code, problem) = it.api("PUT", &add, Value::Null).await;
+    let mut inviter = log_in(&it, "alice").await;
+    inviter.performs(PULL_ROOM, &ended, Some(&bob)).await;
+    let invite = business_request(PULL_ROOM, &room, Some(&bob));
+    let refused = inviter.ack_of(Command::Business, &invite).await.error;
     assert!(
-        code == 409 && problem.to_string().contains("open_invitations_max"),
-        "{problem}"
+        format!("{refused:?}").contains("open_invitations_max"),
+        "{refused:?}"
     );
     assert_eq!(status(&it, "DELETE", &format!("/rooms/{ended}")).await, 204);
-    assert_eq!(
-        [status(&it, "PUT", &add).await, status(&it, "PUT", &add).await],
-        [204; 2]
-    );
+    for _ in 0..2 {
+        inviter.accepted(Command::Business, &invite).await;
+    }
     let hour = json!({"seconds": 3_600});
     assert_eq!(
         it.call(0, &it.operate, ("POST", &links), hour.clone()).await.0,
@@ -104,6 +103,25 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         );
     }
     assert_eq!(get(&it, &format!("/rooms/{room}")).await["members"], 3);
+}
+
+#[tim_macros::scenario]
+async fn by_default_a_room_is_private_and_only_an_administrator_adds_a_non_friend() {
+    let it = Administered::start(1, "[security]\n").await;
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
+    let made = it
+        .must("POST", "/rooms", json!({"founder": alice, "topic": "plans"}))
+        .await;
+    let room = made["room"].as_str().unwrap();
+    let path = format!("/rooms/{room}");
+    assert_eq!(get(&it, &path).await["private"], true);
+
+    let mut founder = log_in(&it, "alice").await;
+    founder.performs(PULL_ROOM, room, Some(&bob)).await;
+    assert_eq!(get(&it, &path).await["members"], 1);
+    assert_eq!(status(&it, "PUT", &format!("{path}/members/{bob}")).await, 204);
+    assert_eq!(get(&it, &path).await["members"], 2);
 }
 
 #[tim_macros::scenario]

@@ -22,6 +22,11 @@ pub(crate) fn has_file(marker: Marker, within: Option<RoomNumber>) -> bool {
     marker.is_multiple_of(3) && within.is_none()
 }
 
+/// Whether the sender marks a message as burnable.
+pub(crate) fn is_burnable(id: Marker) -> bool {
+    id % 5 < 3
+}
+
 /// Returns the users that a message or an edit mentions.
 pub(crate) fn mentioned(marker: Marker) -> Vec<User> {
     match marker % 8 {
@@ -43,7 +48,7 @@ pub(crate) type Step = (Marker, Action);
 pub(crate) enum Policy {
     #[default]
     Plain,
-    /// Invitations need consent, and a send hook moderates texts.
+    /// Invitations need consent, only marked messages can be burnt, and a send hook moderates texts.
     Strict,
     /// As [`Self::Strict`], and the limits on rooms, members, invitations and friend requests are very low.
     /// Users cannot erase other people's messages.

@@ -1,7 +1,8 @@
 //! Turns requests into frames.
 
 use crate::model::action::{
-    Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, SETTINGS, Text, USERS, User, mentioned,
+    Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, SETTINGS, Text, USERS, User, is_burnable,
+    mentioned,
 };
 use crate::model::driver::{Driver, LAPTOP, text};
 use crate::model::hook::CENSORED;
@@ -9,7 +10,7 @@ use crate::model::state::Model;
 use crate::support::messenger::{in_room, request, with_peer};
 use std::collections::BTreeMap;
 use tim_wire::extension::TimRequest;
-use tim_wire::extension::message::{ADDED_MENTIONS, EDIT, EVERYONE, MENTIONS, REACTION, REPLY_TO};
+use tim_wire::extension::message::{ADDED_MENTIONS, BURNABLE, EDIT, EVERYONE, MENTIONS, REACTION, REPLY_TO};
 use tim_wire::structs::{business, message_kind, node_kind, operation};
 use tim_wire::{Command, Tid, TimMessage, TimNodes, TimReq, TimRoomBean};
 
@@ -51,7 +52,13 @@ impl Driver<'_> {
         let quote = model
             .quoted(marker, chat)
             .map(|quoted| (REPLY_TO.to_owned(), self.mids[&quoted].to_string()));
-        quote.into_iter().chain(self.mentions(MENTIONS, id)).collect()
+        let mark =
+            (model.policy.is_strict() && is_burnable(id)).then(|| (BURNABLE.to_owned(), "1".to_owned()));
+        quote
+            .into_iter()
+            .chain(self.mentions(MENTIONS, id))
+            .chain(mark)
+            .collect()
     }
 
     /// Returns the entry of `extend` with the users that a step mentions.

@@ -134,7 +134,7 @@ async fn run(seed: u64) -> BTreeSet<(bool, bool)> {
         &it,
         "POST",
         "/rooms",
-        json!({"founder": "name:0", "topic": "open"}),
+        json!({"founder": "name:0", "topic": "open", "private": false}),
     )
     .await;
     for (user, target, request) in [

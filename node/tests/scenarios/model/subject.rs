@@ -199,7 +199,11 @@ async fn configuration(policy: Policy, webhooks: u16, secret: &Path) -> String {
                  [accounts]\nerase_others_messages = false\n"
             ),
         ),
-        _ => Default::default(),
+        Policy::Strict => (
+            String::new(),
+            "[accounts]\nburn_unmarked_messages = false\n".to_owned(),
+        ),
+        Policy::Plain | Policy::Assigned => Default::default(),
     };
     let strict = match policy {
         Policy::Plain => String::new(),

@@ -184,7 +184,11 @@ async fn lost_bot_keeps_its_webhook_until_confirmation_and_a_lost_founder_has_a_
     }
     let room = loop {
         let (_, made) = it
-            .api("POST", "/rooms", json!({"founder": founder.0, "topic": "t"}))
+            .api(
+                "POST",
+                "/rooms",
+                json!({"founder": founder.0, "topic": "t", "private": false}),
+            )
             .await;
         let room = RoomId::new(made["room"].as_str().unwrap()).unwrap();
         if database_of(&room_conversation(&room).0) == kept {

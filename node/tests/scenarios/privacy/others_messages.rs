@@ -7,7 +7,7 @@ use crate::support::administered::Administered;
 use crate::support::directory::enter;
 use crate::support::people::{OPEN, to_room};
 use crate::support::person::{business_request, code, direct};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{BURN, REVOKE};
 use tim_wire::{Command, TimMessage};
@@ -45,6 +45,30 @@ async fn tenant_decides_whether_its_users_erase_the_messages_of_others() {
         let dissolve = business_request(business::CANCEL_ROOM, &room, None);
         assert_eq!(code(&alice.ack_of(Command::Business, &dissolve).await), error);
     }
+}
+
+#[tim_macros::scenario]
+async fn by_default_only_a_marked_message_is_burnt_also_after_an_edit() {
+    let it = Administered::start(1, "[security]\n").await;
+    let shop = it.register("shop").await;
+    let customer = it.register("customer").await;
+    let mut customer = it.cluster.person_with_id(0, "customer", &customer).await;
+    for (one, other) in [(&shop, &customer.id), (&customer.id, &shop)] {
+        it.must("PUT", &format!("/accounts/{one}/roster/{other}"), Value::Null)
+            .await;
+    }
+    let messages = format!("/accounts/{shop}/messages");
+    for (id, burnable, error) in [(1, false, Some(4105)), (2, true, None)] {
+        let message = json!({"id": id, "peer": customer.id, "text": "invoice", "burnable": burnable});
+        it.must("POST", &messages, message).await;
+        let mid = customer.skip_to_text("invoice").await.mid;
+        let path = format!("/accounts/{shop}/history/{}/{}", customer.id, mid.unwrap());
+        it.must("PUT", &path, json!({"text": "corrected"})).await;
+        let burn = direct(&shop, BURN, mid, "");
+        assert_eq!(code(&customer.ack_of(Command::BurnMessage, &burn).await), error);
+    }
+    let future = direct(&shop, BURN, Some(1_000), "");
+    assert_eq!(customer.is_refused(Command::BurnMessage, &future).await, 4104);
 }
 
 #[tim_macros::scenario]

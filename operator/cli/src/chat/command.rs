@@ -5,13 +5,12 @@ const HISTORY_DEFAULT: u32 = 10;
 /// Maximum number of messages that `/history` shows.
 pub(super) const HISTORY_MAX: u32 = 100;
 
-const ROOM_USAGE: &str =
-    "/room new [--encrypt] TOPIC, join ID, decline ID, add ACCOUNT, remove ACCOUNT, continue, leave, or list";
+const ROOM_USAGE: &str = "/room new [--open|--encrypt] TOPIC, join ID, decline ID, add ACCOUNT, remove ACCOUNT, continue, leave, or list";
 
 /// The lines of `/help`.
 pub(super) const HELP: [&str; 29] = [
     "/back [NUMBER]        revoke one of your messages (default: the last one)",
-    "/burn NUMBER          erase a message on both sides",
+    "/burn NUMBER          erase a received message on both sides, if its sender has marked it as burnable",
     "/history [COUNT]      show recent messages in this conversation (default: 10, at most 100)",
     "/archive [ID]         list the imported conversations, or show one's last 100 messages",
     "/friends              list your friends",
@@ -23,7 +22,7 @@ pub(super) const HELP: [&str; 29] = [
     "/name [ACCOUNT] NAME  name a contact or room, for your devices only; the name - removes it",
     "/name                 list those names",
     "/status TEXT          send your status to online friends, for example: /status at lunch",
-    "/room new TOPIC       create a public room and switch to it; with --encrypt TOPIC, an encrypted one",
+    "/room new TOPIC       create a private room and switch to it; --open lets anyone join, --encrypt encrypts it",
     "/room join ID         join a room and switch to it; /room alone returns to the direct chat",
     "/room decline ID      decline an invitation to a room; /room join ID accepts it",
     "/room add ACCOUNT     add an account to the current room",
@@ -138,8 +137,10 @@ pub(super) enum NameLine {
 /// A `/room` command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RoomLine {
-    /// Create a room with this topic.
+    /// Create a private room with this topic.
     New(String),
+    /// Create a room with this topic that any account can join.
+    NewOpen(String),
     /// Create an encrypted room with this topic.
     NewEncrypted(String),
     /// Remove this account.
@@ -246,13 +247,14 @@ fn room(rest: &str) -> Line {
     }
 }
 
-/// A mistyped option must not create a public room.
+/// A mistyped option must not create an unencrypted room.
 fn new_room(rest: &str) -> Line {
     let (options, words): (Vec<&str>, Vec<&str>) = rest
         .split_whitespace()
         .partition(|word| word.starts_with("--") && word.len() > 2);
     match options[..] {
         [] => Line::Room(RoomLine::New(rest.to_owned())),
+        ["--open"] if !words.is_empty() => Line::Room(RoomLine::NewOpen(words.join(" "))),
         ["--encrypt"] if !words.is_empty() => Line::Room(RoomLine::NewEncrypted(words.join(" "))),
         _ => Line::Wrong(ROOM_USAGE.to_owned()),
     }
@@ -297,6 +299,10 @@ mod tests {
             read("/room new the garden"),
             Line::Room(RoomLine::New("the garden".into()))
         );
+        assert_eq!(
+            read("/room new --open hall"),
+            Line::Room(RoomLine::NewOpen("hall".into()))
+        );
         assert_eq!(read("/room join 5pTh"), Line::Room(RoomLine::Join("5pTh".into())));
         assert_eq!(read("/room"), Line::Room(RoomLine::Back));
         assert_eq!(read("/room list"), Line::Room(RoomLine::List));
@@ -307,6 +313,7 @@ mod tests {
         for wrong in [
             "/room new --encrypt",
             "/room new --encrpyt plan",
+            "/room new --open --encrypt plan",
             "/devices 2",
             "/burn",
             "/burn x",

@@ -10,7 +10,7 @@ use tim_client::wire::{ErrorCode, TimMessage};
 
 use super::Link;
 use super::history::PAGE_SIZE;
-use crate::sending::{self, mentions};
+use crate::sending::{self, message_keys};
 use crate::state::State;
 use crate::timeline_state::{Action, Attempt, Input, Message, Unsent, reaction_of};
 use crate::{ConversationId, Error, Item, ItemState, Protection, Result, convert};
@@ -256,7 +256,7 @@ impl Link {
             },
             _ => Content {
                 reply_to: item.reply_to,
-                extend: mentions(item),
+                extend: message_keys(item),
                 ..Content::text(text)
             },
         };

@@ -88,7 +88,7 @@ impl Timeline {
         self.load_pins().await
     }
 
-    /// Erases a received direct message for both accounts.
+    /// Erases a received direct message for both accounts. By default, it must have `is_burnable`.
     pub async fn burn(&self, mid: i64) -> Result<()> {
         let ConversationId::Direct { account } = &self.id else {
             return Err(Error::invalid("only a direct message can be burnt; use revoke"));

@@ -32,6 +32,7 @@ pub(super) async fn media_pins_and_forwarding(world: &World) {
         file.media_type = "audio/ogg".into();
         let media = (Some(4200), Some(Thumbnail::new(PNG.into(), "image/png")));
         message.file = Some(file);
+        message.is_burnable = true;
         (message.voice_millis, message.thumbnail) = media.clone();
         writer.send(message).await.unwrap();
         let item = stored(reader, "listen").await;
@@ -66,6 +67,7 @@ pub(super) async fn media_pins_and_forwarding(world: &World) {
             .unwrap();
         let item = stored(reader, "new").await;
         assert_eq!((item.data, item.extend.len()), (Some(vec![1]), 0));
+        assert!(item.is_burnable);
         match index {
             0 => writer.revoke(mid).await.map(drop).unwrap(),
             _ => reader.burn(mid).await.unwrap(),

@@ -15,7 +15,12 @@ const UNREADABLE: &str = "tim.unreadable";
 const FILE_KEY: &str = "tim.attachment_key";
 
 /// The reserved keys of `extend` that a sender sets inside the ciphertext.
-const SENDERS_KEYS: [&str; 3] = [keys::MENTIONS, keys::ADDED_MENTIONS, keys::FORWARDED];
+const SENDERS_KEYS: [&str; 4] = [
+    keys::MENTIONS,
+    keys::ADDED_MENTIONS,
+    keys::FORWARDED,
+    keys::BURNABLE,
+];
 
 const VERIFIED: &str = "verified";
 const UNVERIFIED: &str = "unverified";

@@ -177,11 +177,11 @@ impl Encryption {
             message.id = Some(id.unwrap_or_else(new_message_id));
             message.udtype = udtype;
             let upload = upload.map(|id| (keys::ATTACHMENT.to_owned(), id.to_owned()));
-            // The server wakes devices for mentions and calls, so it gets a copy. Other clusters would reject
-            // it.
+            // The server wakes devices for mentions and calls, and authorises burns, so it gets a copy. Other
+            // clusters would reject it.
             let shared: &[&str] = match content.kind {
                 _ if tim_e2ee::network::is_address(self.client().node()) => &[],
-                Kind::Message => &[keys::MENTIONS, keys::RING],
+                Kind::Message => &[keys::MENTIONS, keys::RING, keys::BURNABLE],
                 Kind::Edit => &[keys::ADDED_MENTIONS],
                 Kind::Reaction | Kind::Application => &[],
             };

@@ -30,6 +30,16 @@ impl Client {
         self.send_with_key(chat, text, &key, value).await
     }
 
+    /// Sends a text that its recipient may [burn](Self::burn). Any other message is marked by the key
+    /// [`message::BURNABLE`] of its `extend`.
+    ///
+    /// # Errors
+    /// As [`Self::send_message`].
+    pub async fn send_burnable(&self, chat: &Chat, text: &str) -> Result<Sent, SendError> {
+        self.send_with_key(chat, text, message::BURNABLE, "1".to_owned())
+            .await
+    }
+
     /// Sends the result of [`Self::upload`] with a text, which may be empty.
     ///
     /// # Errors

@@ -126,6 +126,7 @@ export class Outbox {
       mentions,
       addedMentions: fields.addedMentions,
       forwarded,
+      burnable: fields.burnable,
     };
     const copy = file && (await copyFile(file, settings.keep === "all"));
     const upload = copy && { name: copy.name, percent: 0, size: sizeOf(copy.bytes) };

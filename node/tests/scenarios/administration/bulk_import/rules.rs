@@ -72,7 +72,7 @@ async fn refused_message_keeps_its_place_and_content_is_compared() {
     let ghost = json!({"name": "ghost", "domain": DOMAIN});
     let mut records = Vec::from([1, 2, 3].map(|number| message(number, "a", true)));
     records[1]["from"] = ghost.clone();
-    records.push(json!({"type": "room", "room": room(), "founder": id("a")}));
+    records.push(json!({"type": "room", "room": room(), "founder": id("a"), "private": false}));
     let first = result(&it, "mode=apply", &records).await;
     assert_eq!(
         [&first["holding"], &first["waiting"]],
@@ -120,7 +120,7 @@ async fn deleted_account_leaves_the_others_their_messages_and_its_room() {
     let mut records = [
         message(1, "a", false),
         message(1, "a", true),
-        json!({"type": "room", "room": room(), "founder": id("b")}),
+        json!({"type": "room", "room": room(), "founder": id("b"), "private": false}),
         json!({"type": "member", "room": room(), "account": bot["account"], "role": "manager"}),
         json!({"type": "member", "room": room(), "account": id("c")}),
     ];

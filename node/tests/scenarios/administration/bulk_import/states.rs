@@ -50,7 +50,7 @@ async fn deleted_sender_keeps_its_messages_and_reactions_follow_their_source() {
         record["reactions"] = json!([{"account": id("a"), "text": text}, {"account": id("c"), "text": text}]);
         record
     };
-    let founding = json!({"type": "room", "room": room(), "founder": id("a")});
+    let founding = json!({"type": "room", "room": room(), "founder": id("a"), "private": false});
     let records = [
         account("gone", "deleted", true),
         founding,

@@ -91,7 +91,7 @@ async fn chat(it: &Administered) -> String {
         .must(
             "POST",
             "/rooms",
-            json!({"founder": id("alice"), "topic": "lobby"}),
+            json!({"founder": id("alice"), "topic": "lobby", "private": false}),
         )
         .await;
     let room = room["room"].as_str().unwrap();
@@ -178,7 +178,8 @@ async fn move_keeps_what_each_account_sees_and_has_not_received() {
 #[tim_macros::scenario]
 async fn export_continues_within_the_members_of_a_room() {
     let it = start(&["d0"]).await;
-    let mut records = vec![json!({"type": "room", "room": named("hall"), "founder": named("0")})];
+    let mut records =
+        vec![json!({"type": "room", "room": named("hall"), "founder": named("0"), "private": false})];
     for number in 0..=205 {
         let account = named(&number.to_string());
         records.push(json!({"type": "account", "account": account}));

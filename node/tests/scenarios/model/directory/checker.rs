@@ -58,7 +58,7 @@ async fn perform(it: &Administered, rooms: &mut BTreeMap<usize, String>, index: 
         Step::Found(account, room) => (
             "POST",
             "/rooms".to_owned(),
-            json!({"founder": id(account), "topic": room.to_string()}),
+            json!({"founder": id(account), "topic": room.to_string(), "private": false}),
         ),
         Step::Join(account, room) => (
             "PUT",

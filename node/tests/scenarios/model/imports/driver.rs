@@ -101,7 +101,7 @@ impl Driver {
         for record in [
             relation(Stance::Friends, &id(MEMBER), &id(FOUNDER)),
             relation(Stance::Friends, &id(MEMBER), &id(BOT)),
-            json!({"type": "room", "room": self.room, "founder": id(FOUNDER), "topic": "topic"}),
+            json!({"type": "room", "room": self.room, "founder": id(FOUNDER), "topic": "topic", "private": false}),
             member(BOT),
             member(MEMBER),
         ] {

@@ -131,7 +131,7 @@ impl Model {
             |room: RoomNumber, request| self.in_room(marker, (self.rooms[room].founder, room), request);
         match call {
             Call::AddMember(room, user) => {
-                as_founder(room, RoomRequest::Add(user, Text::Short))?;
+                self.add_member(marker, (self.rooms[room].founder, room), user, false)?;
                 self.texts.remove(&marker);
             }
             Call::HandOver(room, user) => as_founder(room, RoomRequest::Transfer(user))?,

@@ -2,7 +2,7 @@
 
 use super::Denial::{self, Code, NoSuchMessage, Refused, Skipped};
 use super::{Ruling, only_if, require};
-use crate::model::action::{Chat, Device, Marker, Policy, Request, RoomNumber, User, has_file};
+use crate::model::action::{Chat, Device, Marker, Policy, Request, RoomNumber, User, has_file, is_burnable};
 use crate::model::state::{Message, Model, Stream};
 
 impl Model {
@@ -176,6 +176,7 @@ impl Model {
         match (request, chat) {
             (Request::Burn(_), Chat::Room(_)) => Err(Skipped),
             (Request::Burn(_), _) => {
+                require(author == user || !self.policy.is_strict() || is_burnable(target))?;
                 let is_welcome = message.within.is_some() && !self.blocks(author, user);
                 require(
                     chat.peer_of(user) == Some(author)

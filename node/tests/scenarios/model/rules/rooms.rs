@@ -36,7 +36,14 @@ impl Model {
         Ok(())
     }
 
-    fn add_member(&mut self, marker: Marker, (user, number): (User, RoomNumber), target: User) -> Ruling {
+    /// An administrator needs no consent.
+    pub(super) fn add_member(
+        &mut self,
+        marker: Marker,
+        (user, number): (User, RoomNumber),
+        target: User,
+        needs_consent: bool,
+    ) -> Ruling {
         let room = &self.rooms[number];
         let is_banned = room.banned.contains(&user) || room.banned.contains(&target);
         require(room.rank(user) > 0 || (number == OPEN && !is_banned))?;
@@ -44,7 +51,7 @@ impl Model {
             !room.blockers.contains(&target) && !self.blocks(target, user) && !self.deleted.contains(&target),
         )?;
         require(target != user && !room.members.contains(&target) && !room.is(Setting::Closed))?;
-        if !self.policy.is_strict() || self.are_friends(user, target) || room.applicants.contains(&target) {
+        if !needs_consent || self.are_friends(user, target) || room.applicants.contains(&target) {
             self.admit(marker, (target, number));
             self.store(marker, user, [user, target].into());
         } else if !room.invited.contains_key(&target) {
@@ -111,7 +118,9 @@ impl Model {
         match request {
             RoomRequest::Join(Text::Oversized) | RoomRequest::Add(_, Text::Oversized) => return Err(Refused),
             RoomRequest::Join(_) => self.join(marker, (user, number))?,
-            RoomRequest::Add(target, _) => self.add_member(marker, (user, number), target)?,
+            RoomRequest::Add(target, _) => {
+                self.add_member(marker, (user, number), target, self.policy.is_strict())?
+            }
             RoomRequest::Accept => {
                 require(has_place)?;
                 self.enter(marker, (user, number))?;

@@ -12,6 +12,8 @@ use tim_wire::{Encoding, TimAuth, Token, WireStruct as _};
 
 /// The accounts that are online. They take the nodes in turn.
 const ACTORS: [&str; 5] = ["me", "peer", "guest", "spare", "bot"];
+/// The account that logs in only to send invitations, which no administrator can.
+const OFFLINE: &str = "offline";
 /// `$n` counts from here, so that it can be found in a response.
 const FIRST_NUMBER: u64 = 7_000_000;
 
@@ -48,11 +50,17 @@ impl App {
     /// Runs a section of the table, which must succeed. `other` has the values of `@NAME`.
     pub(crate) async fn prepare(&mut self, section: &str, other: &Values) {
         for line in table::section(section) {
+            if line.actor == OFFLINE && !self.clients.contains_key(OFFLINE) {
+                let auth = exchange::auth(OFFLINE, &self.values["domain"]);
+                let (client, _) = Box::pin(exchange::log_in(self.client_ports[0], &auth)).await;
+                self.clients.insert(OFFLINE, client);
+            }
             let request = table::expand(line.request, '@', other);
             let response = Box::pin(self.send(line.actor, &request, &Values::new())).await;
             assert!(response.is_success(), "[{section}] {request}: {response}");
             self.capture(&line, &response);
         }
+        self.clients.remove(OFFLINE);
     }
 
     pub(crate) async fn log_in(&mut self) {

@@ -52,11 +52,9 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     let (web_push, _) = providers.split_once("[push.apns]").unwrap();
     let (root, root_section) = admin_token("root", "admin", None);
     let (token, section) = admin_token(OWN, "admin", Some(OWN));
-    let mut without_tenants = format!("{CONFIG}{web_push}{root_section}");
+    let without_tenants = format!("{CONFIG}{web_push}{root_section}");
     let with_tenants = format!("{without_tenants}{section}{ENABLED}");
-    if plan.limits_reach {
-        without_tenants = without_tenants.replace("[accounts]\n", "[accounts]\nreach = \"assigned\"\n");
-    }
+    let with_reach = without_tenants.replace("[accounts]\n", "[accounts]\nreach = \"assigned\"\n");
     let mut cluster = TestCluster::prepare(plan.nodes, &["d0", "d1"]).with_attachments("");
     cluster.extra = if plan.is_enabled && !plan.has_crossings {
         with_tenants.clone()
@@ -70,7 +68,14 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     }
     if plan.has_crossings {
         Box::pin(own.prepare("crossings", &other.values)).await;
-        cluster.extra = with_tenants;
+    }
+    // Both settings prevent some of the stored relations.
+    if plan.has_crossings || plan.limits_reach {
+        cluster.extra = if plan.has_crossings {
+            with_tenants
+        } else {
+            with_reach
+        };
         (0..plan.nodes).for_each(|node| cluster.kill(node));
         Box::pin(cluster.run_all()).await;
     }

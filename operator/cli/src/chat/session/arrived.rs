@@ -216,7 +216,9 @@ impl Session<'_> {
     fn room_notice(&mut self, kind: i32, room: &str, from: &str) {
         let name = self.accounts.of(from);
         match kind {
-            business::ADD_ROOM => self.note(&format!("{name} wants to join room {room}")),
+            business::ADD_ROOM => self.note(&format!(
+                "{name} wants to join room {room}; to agree, type /room add {name} in that room"
+            )),
             business::PASS_ROOM if self.joining.as_deref() == Some(room) => {
                 self.joining = None;
                 self.talk_in(room);

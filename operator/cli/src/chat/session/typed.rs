@@ -77,13 +77,18 @@ impl Session<'_> {
     }
 
     async fn rooms(&mut self, line: RoomLine) {
+        let is_private = !matches!(line, RoomLine::NewOpen(_));
         let asked = match (line, self.room.clone()) {
-            (RoomLine::New(topic), _) if !self.requires_encryption() => {
+            (RoomLine::New(topic) | RoomLine::NewOpen(topic), _) if !self.requires_encryption() => {
                 if let Some(keys) = &mut self.keys {
                     keys.new_rooms.push_back(false);
                 }
                 self.selection = Selection::creating();
-                self.client.create_room(&topic, false).await
+                self.client.create_room(&topic, is_private).await
+            }
+            (RoomLine::NewOpen(_), _) => {
+                self.selection = Selection::Failed;
+                return self.note("this chat creates only encrypted rooms, which are private; omit --open");
             }
             (RoomLine::New(topic) | RoomLine::NewEncrypted(topic), _) => {
                 let Some(keys) = &mut self.keys else {
@@ -128,7 +133,7 @@ impl Session<'_> {
     /// Switches to a room.
     pub(super) fn talk_in(&mut self, room: &str) {
         self.note(&format!(
-            "now chatting in room {room}; others can join with /room join {room}"
+            "now chatting in room {room}; others can ask to join with /room join {room}"
         ));
         self.select(Some(room));
     }
