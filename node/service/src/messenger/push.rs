@@ -35,7 +35,14 @@ impl Handler for Request {
         let device = DeviceId { account, class };
         match self {
             Self::Register { provider, address } => {
-                service.register_push(&device, &provider, &address).await?
+                let stamp = service.accounts.stamp_of(principal).await?;
+                service.register_push(&device, &provider, &address).await?;
+                // Afterwards, so that no revocation falls between the check and the write.
+                if service.accounts.is_outdated(&device.account, stamp).await? {
+                    service.unregister_push(device).await?;
+                    let detail = "device: its access has been revoked; log in again";
+                    return Err(Error::Invalid(detail.to_owned()));
+                }
             }
             Self::Unregister => service.unregister_push(device).await?,
         }

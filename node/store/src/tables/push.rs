@@ -217,6 +217,23 @@ pub(crate) async fn remove(
     apply(transaction, &devices, &|_, _| None).await
 }
 
+/// Deletes all registrations of an account whose access is revoked. The caller has locked its row.
+#[tim_macros::boxed]
+pub(crate) async fn remove_all(transaction: &mut Transaction, account: &AccountId) -> Result<(), StoreError> {
+    let text = "SELECT account, device, sealed FROM tim_push WHERE slot = ? AND account = ?";
+    let key = transaction.database.keys().account(account);
+    let values = params![placement::slot(account.as_bytes()), key];
+    let rows: Vec<(RowKey, RowKey, Sealed)> = transaction.query(PUSH.select(), text, values).await?;
+    let stored = rows
+        .into_iter()
+        .filter_map(|row| decrypt(&transaction.database, row));
+    let classes: Vec<DeviceClass> = stored.map(|(device, _)| device.class).collect();
+    if classes.is_empty() {
+        return Ok(());
+    }
+    remove(transaction, account, &classes).await
+}
+
 /// Locks the account's row, as deleting the account or a device does, and returns whether neither has
 /// happened.
 async fn lock_live_device(transaction: &Transaction, device: &DeviceId) -> Result<bool, StoreError> {

@@ -302,6 +302,7 @@ pub(super) async fn write_change(
     // Without replication there are no stamps, and so no version that a credential could be checked against.
     if after.revoked_ms != before.account.revoked_ms {
         device::revoke_credentials(transaction, &after.id).await?;
+        push::remove_all(transaction, &after.id).await?;
     }
     let Some(writer) = writer_of(transaction, &after.id).await? else {
         return write_row(transaction, after, before.stamps.as_ref(), before.version + 1).await;
@@ -484,6 +485,7 @@ async fn write_merged(
         account.revoked_ms = stored.account.security_stamp().0;
         if after.revokes(before) {
             account.revoke_access(now_ms);
+            push::remove_all(transaction, id).await?;
         }
     }
     let version = stored.as_ref().map_or(1, |stored| stored.version + 1);
