@@ -91,6 +91,22 @@ impl Databases {
         }
     }
 
+    /// Returns whether the cluster was founded empty by a release that records that, or `None` if no database
+    /// responds.
+    #[crate::boxed]
+    pub async fn has_founding_record(&self) -> Option<bool> {
+        let mut found = None;
+        for name in self.migrated() {
+            if found != Some(true)
+                && self.error_at(&name).is_none()
+                && let Ok(database) = self.store.database(&name)
+            {
+                found = migration::has_founding_record(&database).await.ok().or(found);
+            }
+        }
+        found
+    }
+
     /// Returns the map in use, unless all or part of it is still a guess from the configuration.
     pub fn known_map(&self) -> Option<Arc<PartitionMap>> {
         Some(self.map()).filter(|map| map.version() > 0 && map.ranges().iter().all(|range| range.epoch.0 > 0))

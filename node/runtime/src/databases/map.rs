@@ -245,6 +245,7 @@ pub(super) async fn founding_map(
         for name in seen.answered.iter().filter(|_| seen.fences.is_empty()) {
             let floor = StoredLevel::at(FeatureLevel::FLOOR);
             level::replace(&store.database(name)?, floor, StoredLevel::at(level)).await?;
+            migration::record_founding(&store.database(name)?, level).await?;
         }
         for name in first.databases() {
             migration::create_fences(&store.database(name)?, &first).await?;

@@ -90,6 +90,7 @@ pub async fn block(
     } else {
         let queued = reconfirm_guest(&accounts.runtime, account).await;
         queued.map_err(BlockError::Database)?;
+        accounts.jwt_logins.revocation.settle(account).await;
     }
     Ok(unreached)
 }

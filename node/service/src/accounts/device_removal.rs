@@ -24,6 +24,7 @@ impl Accounts {
                 return Ok(false);
             };
             log_out_removed(&self.runtime, account, &released).await;
+            self.jwt_logins.revocation.settle(account).await;
             return Ok(true);
         };
         let (owner, address) = ownership.lists(&self.runtime).await?;
@@ -36,6 +37,7 @@ impl Accounts {
         let removals = Removals::of_device(id, &owner, &address);
         self.remove_from_both(&ownership, &removals, account, is_logout.then_some(&owner))
             .await?;
+        self.jwt_logins.revocation.settle(&ownership.owner).await;
         let has_record = |list: &DeviceList| list.class_of(id).is_some() || list.was_removed(id);
         Ok(has_record(&owner) || has_record(&address))
     }
@@ -91,7 +93,7 @@ impl Accounts {
         id: &str,
         caller: Option<DeviceClass>,
     ) -> Result<Option<Vec<DeviceClass>>, Error> {
-        let has_jwts = self.jwt_logins.has_revocable_jwts(account).await?;
+        let has_jwts = self.jwt_logins.revocation.applies_to(account).await?;
         let now_ms = clock::wall_ms();
         let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
             // The SDKs log out by removing their own device, which must not affect the others.

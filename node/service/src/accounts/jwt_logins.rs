@@ -1,8 +1,9 @@
-//! Logins with JSON Web Tokens: the account of a token, through its links if it has any, and its revocation.
+//! Logins with JSON Web Tokens: the account of a token, through its links if it has any.
 
 use super::authenticated::Authenticated;
 use super::callback::Callback;
-use super::jwt::{self, Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens, claim_time, refused};
+use super::jwt::{self, Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens};
+use super::jwt_revocation::{JwtRevocation, Standing, UNDATED};
 use super::passwords::flags;
 use super::requester::{LoginLimits, Secret};
 use super::sign_on::{Links, Providers, is_reassignable};
@@ -11,7 +12,7 @@ use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_catalogue::protocol::{JWT_REFUSED, SIGN_ON_REFUSED};
+use tim_catalogue::protocol::{ACCESS_BEING_WITHDRAWN, JWT_REFUSED, SIGN_ON_REFUSED};
 use tim_core::device::sign_on;
 use tim_core::id::AccountId;
 use tim_core::proof::Proof;
@@ -29,6 +30,14 @@ fn explained(reason: &str) -> Error {
         &JWT_REFUSED,
         format!("the token is refused: {reason}"),
     )
+}
+
+fn revoked(standing: &Standing) -> Error {
+    if let Standing::Revoked(reason) = standing {
+        return explained(reason);
+    }
+    let detail = "the account's access has just been revoked; try again in 1000 ms with a new token";
+    Error::Unavailable(&ACCESS_BEING_WITHDRAWN, detail.to_owned())
 }
 
 /// A password in the same login still counts after a refused token.
@@ -49,6 +58,7 @@ pub(crate) struct JwtLogins {
     pub(super) issuer_accounts: Arc<IssuerAccounts>,
     pub(super) providers: Arc<Providers>,
     pub(super) links: Arc<Links>,
+    pub(super) revocation: JwtRevocation,
 }
 
 impl JwtLogins {
@@ -88,6 +98,9 @@ impl JwtLogins {
                 return Ok(None);
             }
         };
+        if !self.revocation.accepts_time_of(tokens, &claims).await {
+            return unless_password(auth, explained(UNDATED));
+        }
         let wrong = |reason: &str| {
             self.limits.count_failed_login(requester, Secret::Token);
             explained(reason)
@@ -108,14 +121,19 @@ impl JwtLogins {
             .account_of_jwt(tokens, &claims, &identity, name)
             .await?
             .ok_or_else(|| wrong(NO_ACCOUNT))?;
-        if self.is_jwt_revoked(tokens, &claims, &account).await? {
-            return unless_password(
-                auth,
-                explained("it was issued before the account's access was last revoked"),
-            );
-        }
+        let checked = match self.revocation.standing(tokens, &claims, &account).await? {
+            Standing::Valid(checked) => checked,
+            refused => {
+                // A new token would not help a banned user.
+                self.issuer_accounts.records.check_access(&account).await?;
+                return unless_password(auth, revoked(&refused));
+            }
+        };
+        let (stamp, reread) = checked.unzip();
         Ok(Some(Authenticated {
             domain: identity.domain,
+            stamp,
+            reread,
             ..Authenticated::new(account, auth, Proof::Jwt)
         }))
     }
@@ -168,56 +186,6 @@ impl JwtLogins {
             subject: identity.name.clone(),
             domain,
         })
-    }
-
-    fn is_revocable(&self, tokens: &Tokens) -> bool {
-        let providers = self
-            .providers
-            .configs_of(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
-        // A provider's tokens would otherwise be a way around its revoked sign-ons.
-        let is_provider = providers
-            .iter()
-            .any(|provider| provider.issuer == tokens.config.issuer);
-        tokens.config.revocable || is_provider
-    }
-
-    /// Returns whether an account can log in with JWTs that the cluster can revoke.
-    #[crate::boxed]
-    pub(super) async fn has_revocable_jwts(&self, account: &AccountId) -> Result<bool, Error> {
-        let runtime = &self.runtime;
-        if !runtime.config.revokes_authentications() {
-            return Ok(false);
-        }
-        let tenant = tenant_of(runtime, account).await?.unwrap_or_default();
-        let tokens = self.issuers.of(tenant.as_str());
-        Ok(tokens.is_some_and(|tokens| self.is_revocable(tokens)))
-    }
-
-    /// Returns whether a verified token stems from an authentication that the account has revoked since.
-    #[crate::boxed]
-    pub(super) async fn is_jwt_revoked(
-        &self,
-        tokens: &Tokens,
-        claims: &Claims,
-        account: &AccountId,
-    ) -> Result<bool, Error> {
-        if !self.is_revocable(tokens) {
-            return Ok(false);
-        }
-
-        let authenticated = claim_time(claims, "auth_time").or(claim_time(claims, "iat"));
-        let not_before_ms = self
-            .runtime
-            .databases
-            .device_list(account)
-            .await?
-            .sign_ons
-            .not_before_ms;
-        let is_revoked = authenticated.unwrap_or(0) < not_before_ms / 1_000;
-        if is_revoked {
-            refused("auth_time or iat is older than the last revocation of the account's access");
-        }
-        Ok(is_revoked)
     }
 
     fn has_issuer_or_provider(&self, tenant: &str) -> bool {

@@ -35,6 +35,7 @@ mod callback;
 pub mod credentials;
 mod jwt;
 mod jwt_logins;
+mod jwt_revocation;
 mod login_tokens;
 mod origins;
 pub mod sign_on;

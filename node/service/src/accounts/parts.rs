@@ -8,6 +8,7 @@ use super::existing::Existing;
 use super::grants::Grants;
 use super::jwt::{IssuerAccounts, Issuers};
 use super::jwt_logins::JwtLogins;
+use super::jwt_revocation::JwtRevocation;
 use super::login_tokens::LoginTokens;
 use super::origins::Origins;
 use super::password_cache::PasswordCache;
@@ -175,6 +176,7 @@ impl Accounts {
             issuer_accounts: Arc::clone(&issuer_accounts),
             providers: Arc::clone(&providers),
             links: Arc::clone(&links),
+            revocation: JwtRevocation::new(runtime, &issuers, &providers),
         });
         let token_sessions = Arc::new(TokenSessions {
             runtime: Arc::clone(runtime),

@@ -9,11 +9,16 @@ use super::{Accounts, Requester, imported, stamps};
 use crate::error::Error;
 use crate::withdrawal;
 use tim_core::border::account::{CredentialChange, DUPLICATE_BLOCKED_UNTIL_MS};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, SessionId};
+use tim_core::push::Registration;
 use tim_node_runtime::clock;
 use tim_store::Account;
+use tim_store::push::DeviceId;
 
 const TEMPORARY_CHARACTERS_MIN: usize = 8;
+/// The level from which a temporary password is stored with its expiry.
+const EXPIRY_LEVEL: FeatureLevel = FeatureLevel(8);
 
 /// A user's request to change the password.
 #[derive(Debug)]
@@ -43,7 +48,7 @@ impl Accounts {
         self.reset_password(account, new, false).await
     }
 
-    /// As [`Self::set_password`], and clients then ask the user to replace the password.
+    /// As [`Self::set_password`], and clients then ask the user to replace the password before it expires.
     #[crate::boxed]
     pub async fn set_temporary_password(&self, account: &AccountId, new: String) -> Result<bool, Error> {
         if new.chars().count() < TEMPORARY_CHARACTERS_MIN {
@@ -84,11 +89,18 @@ impl Accounts {
         let fresh = self.workers.hash(Requester::Administrator, new).await?;
         let mut fresh = self.jwt_logins.approved_by_administrator(account, fresh).await?;
         if is_temporary {
-            fresh = flags::temporary(fresh);
+            fresh = flags::temporary(fresh, self.temporary_expiry());
         }
         let exists = replace_hash(self, account, (None, &fresh), None).await?;
         withdrawal::withdraw_all_by(&self.runtime, account).await?;
         Ok(exists)
+    }
+
+    /// Returns when a new temporary password expires, in Unix seconds, if every node can read that.
+    fn temporary_expiry(&self) -> Option<u64> {
+        let lifetime = self.runtime.config.accounts.passwords.temporary_seconds;
+        let level = self.runtime.databases.store().features().level();
+        (level >= EXPIRY_LEVEL).then(|| (clock::wall_ms() / 1_000).cast_unsigned() + lifetime)
     }
 
     /// Changes a password after verifying the old one. A wrong one counts as a failed login. Cached
@@ -138,7 +150,7 @@ impl Accounts {
         }
         let mut fresh = flags::replacing(&stored, self.workers.hash(requester, new).await?);
         if stays_temporary {
-            fresh = flags::temporary(fresh);
+            fresh = flags::temporary(fresh, flags::expiry(&stored));
         }
         let replaced = replace_hash(self, account, (Some(stored.as_str()), &fresh), session);
         Ok(if replaced.await? {
@@ -168,6 +180,7 @@ async fn replace_hash(
     };
     stamps::require_authentication(&accounts.runtime, account).await?;
     let grants = &accounts.grants;
+    let registration = own_push_registration(accounts, account, kept).await?;
     if let Some(session) = kept {
         grants.begin_password_change(session);
     }
@@ -187,6 +200,36 @@ async fn replace_hash(
     let is_changed = stamp?.is_some();
     if is_changed {
         accounts.endings.log_out(account, kept).await;
+        if let Some((device, registration)) = &registration {
+            // The password is changed in any case, and the device registers again at its next login.
+            _ = accounts
+                .runtime
+                .databases
+                .register_push(device, registration)
+                .await;
+        }
+        accounts.jwt_logins.revocation.settle(account).await;
     }
     Ok(is_changed)
+}
+
+/// Returns the push registration of the session that outlasts a password change. A device without an ID has
+/// none of its own.
+#[crate::boxed]
+async fn own_push_registration(
+    accounts: &Accounts,
+    account: &AccountId,
+    session: Option<SessionId>,
+) -> Result<Option<(DeviceId, Registration)>, Error> {
+    let Some(class) = session.and_then(|session| accounts.grants.named_class(session)) else {
+        return Ok(None);
+    };
+    let databases = &accounts.runtime.databases;
+    let found = databases
+        .push_registrations(std::slice::from_ref(account))
+        .await?;
+    Ok(found
+        .into_iter()
+        .flatten()
+        .find(|(device, _)| device.class == class))
 }

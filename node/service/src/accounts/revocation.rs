@@ -36,6 +36,7 @@ pub async fn log_out(accounts: &Accounts, account: &AccountId) -> Result<LoggedO
     let ended = accounts.endings.log_out(account, None).await;
     raised?;
     withdrawal::withdraw_all_by(&accounts.runtime, account).await?;
+    accounts.jwt_logins.revocation.settle(account).await;
     Ok(ended)
 }
 

@@ -3,6 +3,7 @@
 
 use super::credentials::SIGN_ON_PREFIX;
 use super::input::CREDENTIAL_BYTES_MAX;
+use super::jwt_revocation::Standing;
 use super::passwords::Stored;
 use super::requester::Secret;
 use super::{Accounts, LoginName, Requester, deletion, imported, jwt};
@@ -71,7 +72,8 @@ impl Accounts {
         match tokens.identity(text).await {
             Ok((identity, claims)) => {
                 let account = &principal.account;
-                if self.jwt_logins.is_jwt_revoked(tokens, &claims, account).await? {
+                let standing = self.jwt_logins.revocation.standing(tokens, &claims, account);
+                if !matches!(standing.await?, Standing::Valid(_)) {
                     return Ok(None);
                 }
                 if let Some(linkable) = self.jwt_logins.linkable(tokens, &identity)

@@ -4,7 +4,7 @@ use super::callback::Callback;
 use super::features::replicates;
 use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::password_cache::{self, PasswordCache};
-use super::passwords::{PasswordWorkers, Stored};
+use super::passwords::{PasswordWorkers, Stored, flags};
 use super::records::Records;
 use super::replication::Replication;
 use super::requester::{LoginLimits, Secret};
@@ -12,7 +12,7 @@ use super::users::{Found, Users};
 use super::{LoginName, Requester, imported};
 use crate::error::Error;
 use std::sync::Arc;
-use tim_catalogue::protocol::REFUSED_BY_A_RULE;
+use tim_catalogue::protocol::{REFUSED_BY_A_RULE, TEMPORARY_PASSWORD_EXPIRED};
 use tim_core::id::AccountId;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
@@ -149,6 +149,7 @@ impl PasswordVerifier {
         let Some(account) = found.filter(|_| is_right) else {
             return Ok(None);
         };
+        refuse_if_expired(&account.password_hash)?;
         let is_owner = match self.records.claim(name, &account).await {
             // The password is proof enough, so a database that takes no writes leaves the binding to a later
             // login, unless the session would be in the wrong tenant.
@@ -259,6 +260,20 @@ impl PasswordVerifier {
         }
         Ok(matches)
     }
+}
+
+/// Fails if a correct password is a temporary one that has expired.
+fn refuse_if_expired(stored: &str) -> Result<(), Error> {
+    let now = (clock::wall_ms() / 1_000).cast_unsigned();
+    if flags::expiry(stored).is_some_and(|expiry| expiry <= now) {
+        let detail = "the temporary password has expired; ask an administrator for a new one";
+        return Err(Error::refused(
+            ErrorCode::NoPass,
+            &TEMPORARY_PASSWORD_EXPIRED,
+            detail,
+        ));
+    }
+    Ok(())
 }
 
 /// Validates and returns a request's login name and password.

@@ -833,4 +833,14 @@ causes! {
         remedy: "GET /api/v1/accounts?names=true marks them as unconfirmed; declare each with ?adopt=true, which removes its password, and add keepPassword=true if it is your user's",
         severity: Stays,
     }
+
+    TOKENS_UNDATED = "TIM-N272" {
+        name: "tokens_undated",
+        reason: "TokensUndated",
+        what: "Users log in with JSON Web Tokens that have no valid iat.",
+        why: "The issuer omits the claim, or sets a time in the future. A new cluster refuses such tokens. This one accepts them, because it may have users from an older release.",
+        meaning: "After an account's first forced logout, ban, new password or device removal, none of these tokens logs in to it. The advice stays for a day after the last such token.",
+        remedy: "make the issuer set iat to the current Unix time in seconds",
+        severity: Stays,
+    }
 }

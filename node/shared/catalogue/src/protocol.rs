@@ -622,4 +622,24 @@ causes! {
         remedy: "log in at the new home, or log in with the recovery key",
         severity: Stays,
     }
+
+    ACCESS_BEING_WITHDRAWN = "TIM-P221" {
+        name: "access_being_withdrawn",
+        reason: "AccessBeingWithdrawn",
+        what: "The account's access is being withdrawn.",
+        why: "A forced logout, ban, new password or device removal revokes all JSON Web Tokens up to the end of its second, because their times have no fractions.",
+        meaning: "The client is not logged in. A token that is issued a second later works.",
+        remedy: "retry in a second, with a new token",
+        severity: Retried,
+    }
+
+    TEMPORARY_PASSWORD_EXPIRED = "TIM-P222" {
+        name: "temporary_password_expired",
+        reason: "TemporaryPasswordExpired",
+        what: "The temporary password has expired.",
+        why: "Its user has not replaced it within accounts.passwords.temporary_seconds.",
+        meaning: "The client is not logged in. A device that is still logged in can change the password.",
+        remedy: "ask an administrator to set a new password",
+        severity: Stays,
+    }
 }

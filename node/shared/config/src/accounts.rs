@@ -160,6 +160,8 @@ pub struct Passwords {
     /// Lifetime of a cached credential, in seconds. Renewed while the account has a session on the node that
     /// verified it.
     pub cache_ttl_seconds: u64,
+    /// Time for which a new temporary password logs in, in seconds.
+    pub temporary_seconds: u64,
 }
 
 impl Default for Accounts {
@@ -199,6 +201,7 @@ impl Default for Passwords {
             queue_max: 1_024,
             remembered_max: 20_000,
             cache_ttl_seconds: 600,
+            temporary_seconds: 604_800,
         }
     }
 }
@@ -275,6 +278,11 @@ impl Accounts {
             "accounts.passwords.iterations",
             u64::from(passwords.iterations),
             1..=100,
+        )?;
+        LoadError::in_range(
+            "accounts.passwords.temporary_seconds",
+            passwords.temporary_seconds,
+            60..=31_536_000,
         )?;
         LoadError::in_range("accounts.passwords.workers", u64::from(passwords.workers), 1..=64)?;
         LoadError::in_range(

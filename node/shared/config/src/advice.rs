@@ -25,6 +25,14 @@ static RULES: &[Rule] = &[
         effect: "a recipient can erase any direct message from its sender's history",
     },
     Rule {
+        key: "accounts.jwt.revocable",
+        applies: |config| {
+            let own = config.tenants.list.iter().filter_map(|entry| entry.jwt.as_ref());
+            own.chain([&config.accounts.jwt]).any(|jwt| !jwt.revocable)
+        },
+        effect: "a JWT of the cluster's or a tenant's issuer logs in again after a forced logout",
+    },
+    Rule {
         key: "accounts.registration",
         applies: |config| {
             config
@@ -171,6 +179,7 @@ mod tests {
         // The first setting of each case is the listed one.
         let cases: &[&[(&str, &str)]] = &[
             &[("accounts.burn_unmarked_messages", "true")],
+            &[("accounts.jwt.revocable", "false")],
             &[open],
             &[("accounts.users", "anyone")],
             &[("admin.tim_api_accepts_registered_names", "true")],

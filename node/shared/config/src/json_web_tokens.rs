@@ -67,8 +67,8 @@ pub struct JsonWebTokens {
     /// Claims that a token must have, each with one of the listed values, such as `{ groups = ["chat"] }`.
     pub required_claims: RequiredClaims,
     /// Refuses a token whose `auth_time`, or else `iat`, is older than the account's last forced logout,
-    /// block, new password or removal of another device. This always applies to an issuer that is also a
-    /// sign-on provider.
+    /// block, new password or removal of another device. Tokens then need `iat`. This always applies to an
+    /// issuer that is also a sign-on provider.
     pub revocable: bool,
     /// Creates missing accounts on first login.
     pub create_accounts: bool,
@@ -101,7 +101,7 @@ impl Default for JsonWebTokens {
             account_claim: String::from("sub"),
             domain_claim: String::new(),
             required_claims: RequiredClaims::new(),
-            revocable: false,
+            revocable: true,
             create_accounts: true,
             allow_registration: false,
             keep_passwords: false,

@@ -315,7 +315,8 @@ impl NodeConfig {
     #[must_use]
     pub fn revokes_authentications(&self) -> bool {
         let own = self.tenants.list.iter().filter_map(|entry| entry.jwt.as_ref());
-        !self.accounts.providers.is_empty() || own.chain([&self.accounts.jwt]).any(|jwt| jwt.revocable)
+        let mut all = own.chain([&self.accounts.jwt]);
+        !self.accounts.providers.is_empty() || all.any(|jwt| jwt.revocable && !jwt.issuer.is_empty())
     }
 
     /// Returns the JWT section with which a tenant replaces the cluster's.

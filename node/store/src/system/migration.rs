@@ -15,6 +15,7 @@ mod bind;
 mod bootstrap;
 mod content;
 mod data_center;
+mod founding;
 mod level_column;
 pub mod online;
 mod protections;
@@ -52,6 +53,7 @@ pub(crate) use data_center::data_center_record_in;
 pub use data_center::{
     data_center_record, holds_data, login_names_key, storage_key_check, swap_data_center_record,
 };
+pub use founding::{has_founding_record, record_founding};
 pub(crate) use level_column::{LEVEL_FIELD, encode_level};
 pub(crate) use protections::recorded_protections;
 pub use protections::{keep_protections, omitted_protections, protect};

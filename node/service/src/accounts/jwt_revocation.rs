@@ -1,0 +1,179 @@
+//! Refuses the JWTs that are older than their account's last withdrawal of access.
+//!
+//! A token's times are whole seconds, so a withdrawal revokes its whole second, and its request returns only
+//! after that second. `docs/design/accounts.md#revoking-jwts` has the reasons.
+
+use super::jwt::{Claims, Issuers, Tokens, claim_time, refused};
+use super::sign_on::Providers;
+use crate::error::Error;
+use crate::tenants::settings::tenant_of;
+use parking_lot::Mutex;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tim_catalogue::Report;
+use tim_catalogue::node::TOKENS_UNDATED;
+use tim_core::id::AccountId;
+use tim_node_runtime::{Runtime, clock};
+use tim_store::SecurityStamp;
+use tokio::time::Instant;
+
+/// How far the issuer's clock may be behind before it dates a new token into the revoked second.
+const SKEW_MS: i64 = 250;
+/// How long after the last token without a time the status reports it.
+const ADVICE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
+
+pub(super) const UNDATED: &str = "iat is missing or in the future, so the token could not be revoked; \
+    the issuer must set it to the current Unix time in seconds";
+const OLDER: &str = "its auth_time, or else iat, is not after the account's last forced logout, ban, new \
+    password or device removal; get a new token, and check the issuer's clock if that fails too";
+
+/// The effect of an account's withdrawals on a token.
+#[derive(Debug)]
+pub(super) enum Standing {
+    /// With the security stamp under which it was checked, and when that was read.
+    Valid(Option<(SecurityStamp, Instant)>),
+    /// It is refused, but so recent is the withdrawal that a new token could be too.
+    Withdrawing,
+    /// With the reason.
+    Revoked(&'static str),
+}
+
+#[derive(Debug)]
+pub(super) struct JwtRevocation {
+    runtime: Arc<Runtime>,
+    issuers: Arc<Issuers>,
+    providers: Arc<Providers>,
+    /// Whether the cluster has never accepted tokens without a time.
+    is_strict: OnceLock<bool>,
+    last_undated: Mutex<Option<Instant>>,
+}
+
+impl JwtRevocation {
+    pub(super) fn new(runtime: &Arc<Runtime>, issuers: &Arc<Issuers>, providers: &Arc<Providers>) -> Self {
+        Self {
+            runtime: Arc::clone(runtime),
+            issuers: Arc::clone(issuers),
+            providers: Arc::clone(providers),
+            is_strict: OnceLock::new(),
+            last_undated: Mutex::default(),
+        }
+    }
+
+    fn is_revocable(&self, tokens: &Tokens) -> bool {
+        let providers = self
+            .providers
+            .configs_of(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
+        // A provider's tokens would otherwise be a way around its revoked sign-ons.
+        let is_provider = providers
+            .iter()
+            .any(|provider| provider.issuer == tokens.config.issuer);
+        tokens.config.revocable || is_provider
+    }
+
+    /// Returns whether an account can log in with JWTs that the cluster can revoke.
+    #[crate::boxed]
+    pub(super) async fn applies_to(&self, account: &AccountId) -> Result<bool, Error> {
+        let runtime = &self.runtime;
+        if !runtime.config.revokes_authentications() {
+            return Ok(false);
+        }
+        let tenant = tenant_of(runtime, account).await?.unwrap_or_default();
+        let tokens = self.issuers.of(tenant.as_str());
+        Ok(tokens.is_some_and(|tokens| self.is_revocable(tokens)))
+    }
+
+    /// Returns whether a verified token has the time that this cluster requires. A cluster that accepts it
+    /// without one reports that in its status.
+    #[crate::boxed]
+    pub(super) async fn accepts_time_of(&self, tokens: &Tokens, claims: &Claims) -> bool {
+        let decisions = &self.runtime.health.decisions;
+        if !self.is_revocable(tokens) || authenticated_at(tokens, claims).is_some() {
+            let is_over = |last: &mut Instant| last.elapsed() > ADVICE_LIFETIME;
+            if self.last_undated.lock().take_if(is_over).is_some() {
+                decisions.clear(&TOKENS_UNDATED);
+            }
+            return true;
+        }
+        if self.is_strict().await {
+            refused(UNDATED);
+            return false;
+        }
+        *self.last_undated.lock() = Some(Instant::now());
+        let observed = format!(
+            "tokens of the issuer {:?} have no valid iat",
+            tokens.config.issuer
+        );
+        decisions.raise(Report::new(&TOKENS_UNDATED, observed));
+        true
+    }
+
+    /// A data centre is never strict, because it may have joined older ones and serve their users.
+    async fn is_strict(&self) -> bool {
+        if let Some(known) = self.is_strict.get() {
+            return *known;
+        }
+        if !self.runtime.config.data_center.name.is_empty() {
+            return false;
+        }
+        let is_new = self.runtime.databases.has_founding_record().await;
+        is_new.is_some_and(|is_new| *self.is_strict.get_or_init(|| is_new))
+    }
+
+    /// Compares a verified token with its account's last withdrawal.
+    #[crate::boxed]
+    pub(super) async fn standing(
+        &self,
+        tokens: &Tokens,
+        claims: &Claims,
+        account: &AccountId,
+    ) -> Result<Standing, Error> {
+        if !self.is_revocable(tokens) {
+            return Ok(Standing::Valid(None));
+        }
+        // One read for both, so that a concurrent withdrawal either refuses the token or revokes its session.
+        let read = clock::ordered_now();
+        let Some(access) = self.runtime.databases.device_access(account).await? else {
+            return Ok(Standing::Valid(None));
+        };
+        let withdrawn_ms = access.devices.sign_ons.not_before_ms;
+        let authenticated = authenticated_at(tokens, claims);
+        if withdrawn_ms == 0 || authenticated.is_some_and(|seconds| seconds > withdrawn_ms / 1_000) {
+            return Ok(Standing::Valid(Some((access.stamp, read))));
+        }
+        let reason = authenticated.map_or(UNDATED, |_| OLDER);
+        refused(reason);
+        Ok(if clock::wall_ms() < settled_ms(withdrawn_ms) {
+            Standing::Withdrawing
+        } else {
+            Standing::Revoked(reason)
+        })
+    }
+
+    /// Waits until a new token of the account would be valid, which takes at most a second and [`SKEW_MS`].
+    /// Call it before answering a request that has withdrawn access.
+    #[crate::boxed]
+    pub(super) async fn settle(&self, account: &AccountId) {
+        // The withdrawal is stored, so an error here must not fail it.
+        if self.applies_to(account).await == Ok(true)
+            && let Ok(devices) = self.runtime.databases.device_list(account).await
+            && let Ok(left_ms) = u64::try_from(
+                (settled_ms(devices.sign_ons.not_before_ms) - clock::wall_ms()).min(1_000 + SKEW_MS),
+            )
+        {
+            tokio::time::sleep(Duration::from_millis(left_ms)).await;
+        }
+    }
+}
+
+/// Returns when the user of a token authenticated, in Unix seconds. A time in the future, such as one in
+/// milliseconds, would outlast every withdrawal and counts as none.
+fn authenticated_at(tokens: &Tokens, claims: &Claims) -> Option<i64> {
+    let latest = (clock::wall_ms() / 1_000).saturating_add_unsigned(tokens.config.leeway_seconds);
+    let time = |claim| claim_time(claims, claim).filter(|seconds| *seconds <= latest);
+    time("auth_time").or_else(|| time("iat"))
+}
+
+/// Returns from when on an issuer dates its tokens after a withdrawal. Both are in Unix milliseconds.
+fn settled_ms(withdrawn_ms: i64) -> i64 {
+    (withdrawn_ms / 1_000 * 1_000).saturating_add(1_000 + SKEW_MS)
+}
