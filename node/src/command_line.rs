@@ -219,7 +219,7 @@ fn admin_password(name: &str) -> ExitCode {
         Ok(password) => Zeroizing::new(password),
         Err(error) => return say(&reported(error.into()), EXIT_FAILED),
     };
-    match tim_node_service::accounts::hash_password(password.trim_end_matches(['\r', '\n'])) {
+    match hash_new_password(password.trim_end_matches(['\r', '\n'])) {
         Ok(hash) => {
             print!("[[users]]\nname = \"{name}\"\npassword_hash = \"{hash}\"\n");
             ExitCode::SUCCESS
@@ -281,4 +281,14 @@ fn drain(config: &NodeConfig, wait: bool, limit: Duration) -> ExitCode {
         }
         Err(error) => say(&reported(error), EXIT_FAILED),
     }
+}
+
+/// Hashes the password of a console user.
+fn hash_new_password(password: &str) -> anyhow::Result<String> {
+    let least = tim_config::Passwords::default().characters_min as usize;
+    anyhow::ensure!(
+        password.chars().count() >= least,
+        "the first line of standard input is too short; a password needs at least {least} characters"
+    );
+    tim_node_service::accounts::hash_password(password)
 }

@@ -6,6 +6,7 @@
 use crate::time::Moment;
 
 const SECOND_US: u64 = 1_000_000;
+const DAY_US: u64 = 86_400 * SECOND_US;
 
 /// A rate limit: a burst size, and the interval at which one token is refilled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,6 +34,12 @@ impl Rate {
     #[must_use]
     pub fn per_minute(count: u32) -> Option<Self> {
         Self::of(count, 60 * SECOND_US)
+    }
+
+    /// Returns a limit of `count` per hour with a burst of `count`, or `None` (unlimited) for 0.
+    #[must_use]
+    pub fn per_hour(count: u32) -> Option<Self> {
+        Self::of(count, 3_600 * SECOND_US)
     }
 
     fn of(count: u32, period_us: u64) -> Option<Self> {
@@ -63,6 +70,38 @@ impl Meter {
             return Err(RateLimited { wait_ms });
         }
         self.full_at_us = full_at_us + rate.interval_us;
+        Ok(())
+    }
+
+    /// Returns a token that [`Self::take`] has taken.
+    pub fn give_back(&mut self, rate: &Rate) {
+        self.full_at_us = self.full_at_us.saturating_sub(rate.interval_us);
+    }
+
+    /// Takes `amount` from a bucket that holds `per_day` and refills in a day. The bucket may be overdrawn by
+    /// `reserve`. An amount above `per_day` takes a full bucket. A refused call consumes nothing.
+    ///
+    /// # Errors
+    /// [`RateLimited`] if the bucket holds too little.
+    pub fn take_daily(
+        &mut self,
+        amount: u64,
+        (per_day, reserve): (u64, u64),
+        now: Moment,
+    ) -> Result<(), RateLimited> {
+        let refill_us = |amount: u64| {
+            let time_us = u128::from(amount) * u128::from(DAY_US) / u128::from(per_day.max(1));
+            u64::try_from(time_us).unwrap_or(u64::MAX)
+        };
+        let now_us = now.0.saturating_mul(1_000);
+        let cost_us = refill_us(amount.min(per_day));
+        let full_at_us = self.full_at_us.max(now_us).saturating_add(cost_us);
+        let excess_us = (full_at_us - now_us).saturating_sub(DAY_US.saturating_add(refill_us(reserve)));
+        if excess_us > 0 {
+            let wait_ms = excess_us.div_ceil(1_000);
+            return Err(RateLimited { wait_ms });
+        }
+        self.full_at_us = full_at_us;
         Ok(())
     }
 

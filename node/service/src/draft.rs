@@ -3,7 +3,7 @@
 use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
-use crate::principal::Principal;
+use crate::principal::{Principal, Traffic};
 use bytes::Bytes;
 use tim_core::conversation::{Operation, RoomOperation, Submission};
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey, RoomId};
@@ -15,6 +15,7 @@ use tim_node_runtime::random;
 pub struct Draft {
     pub submission: Submission,
     pub room: Option<RoomId>,
+    pub(crate) traffic: Traffic,
 }
 
 impl Draft {
@@ -43,6 +44,7 @@ impl Draft {
         Self {
             submission,
             room: None,
+            traffic: from.traffic(),
         }
     }
 

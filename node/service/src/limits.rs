@@ -3,6 +3,7 @@
 pub mod address_rate;
 pub(crate) mod budget;
 pub(crate) mod ceiling;
+mod daily;
 mod keyed;
 pub(crate) mod relationships;
 pub mod shares;

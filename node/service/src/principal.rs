@@ -9,6 +9,19 @@ use tim_core::tenant::Tenant;
 use tim_node_runtime::session::{Sender, TypingRequest};
 use tim_wire::Tid;
 
+/// The `resource` of the logins of `tim bench`.
+const BENCHMARK_RESOURCE: &str = "tim bench";
+
+/// Decides whether the daily budget and the size limit apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Traffic {
+    User,
+    /// A user that claims to be `tim bench`. It counts as a user unless `limits.exempt_benchmarks` is set.
+    Benchmark,
+    /// The admin APIs, the system and bot accounts, which have neither limit.
+    Backend,
+}
+
 /// An authenticated sender.
 #[derive(Debug, Clone)]
 pub struct Principal {
@@ -27,6 +40,8 @@ pub struct Principal {
     tenant: Tenant,
     /// False for the system, and for an administrator without a tenant.
     pub(crate) is_confined: bool,
+    /// It stores a streamed message, whose size the stream has limited.
+    pub(crate) is_streaming: bool,
 }
 
 impl Principal {
@@ -43,6 +58,7 @@ impl Principal {
             typing: None,
             tenant: Tenant::default(),
             is_confined: true,
+            is_streaming: false,
         }
     }
 
@@ -81,9 +97,26 @@ impl Principal {
         Self { is_bot, ..self }
     }
 
+    /// Marks the writer of a streamed message.
+    pub(crate) fn streaming(mut self) -> Self {
+        self.is_streaming = true;
+        self
+    }
+
     /// Returns whether an administrator acts for the account.
     pub fn is_administered(&self) -> bool {
         self.is_administered
+    }
+
+    /// Returns whose traffic this is, for the daily budget and the size limit.
+    pub(crate) fn traffic(&self) -> Traffic {
+        if self.is_administered || self.is_bot || self.account.is_reserved() {
+            Traffic::Backend
+        } else if self.address.resource.as_deref() == Some(BENCHMARK_RESOURCE) {
+            Traffic::Benchmark
+        } else {
+            Traffic::User
+        }
     }
 
     /// An account that an administrator acts for.

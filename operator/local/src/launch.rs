@@ -244,7 +244,7 @@ pub fn program_identity(program: &Path) -> String {
 
 /// Adapts the spec to one machine: drains need not wait for a load balancer, and logs are for humans. Unless
 /// the cluster or its profile is public, clients on this machine register without a code, and all share one
-/// address, including load tests that register thousands of accounts.
+/// address, including load tests that register thousands of accounts and send more than a day's budget.
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;
@@ -253,6 +253,7 @@ fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let plain_logs = ("telemetry", "log_json", json!(false));
     let local_clients = [
         ("accounts", "local_registration", json!(true)),
+        ("limits", "exempt_benchmarks", json!(true)),
         ("limits", "registrations_per_address_per_minute", json!(0)),
     ];
     let local_clients = local_clients.into_iter().filter(|_| !is_public);

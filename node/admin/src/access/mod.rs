@@ -349,8 +349,22 @@ impl Access {
         }
         self.failures.look(from, &service.runtime.metrics)?;
         let user = known.users.iter().find(|user| user.configured.name == name);
+        let check = self.check_password(service, user, password, from);
+        let passwords = &service.accounts.passwords;
+        let checked = passwords.limit_administrator(name, Requester::client(from), check);
+        checked.await?.ok_or_else(|| wrong("wrong username or password"))
+    }
+
+    /// Returns `None` for a wrong password or an unknown user.
+    async fn check_password(
+        &self,
+        service: &Service,
+        user: Option<&User>,
+        password: &str,
+        from: IpAddr,
+    ) -> Result<Option<Credential>, Error> {
         if let Some(user) = user.filter(|user| user.is_known_by(&self.password_tags, password)) {
-            return Ok(Credential::User(user.configured.clone()));
+            return Ok(Some(Credential::User(user.configured.clone())));
         }
         // Count a certain failure before waiting for the hash, so that concurrent guesses cannot bypass the
         // limit.
@@ -368,11 +382,11 @@ impl Access {
             && let Some(user) = user
         {
             user.fits(&self.password_tags, password);
-            return Ok(Credential::User(user.configured.clone()));
+            return Ok(Some(Credential::User(user.configured.clone())));
         }
         if !is_wrong {
             let _ = self.failures.take(from, &service.runtime.metrics);
         }
-        Err(wrong("wrong username or password"))
+        Ok(None)
     }
 }

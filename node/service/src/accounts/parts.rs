@@ -6,6 +6,7 @@ use super::credentials::Credentials;
 use super::endings::{BlockNotices, Endings};
 use super::existing::Existing;
 use super::grants::Grants;
+use super::guesses::Guesses;
 use super::jwt::{IssuerAccounts, Issuers};
 use super::jwt_logins::JwtLogins;
 use super::jwt_revocation::JwtRevocation;
@@ -117,6 +118,7 @@ impl Accounts {
         });
         let passwords = Arc::new(PasswordVerifier {
             runtime: Arc::clone(runtime),
+            guesses: Guesses::new(runtime, &workers, &limits),
             users: Arc::clone(&users),
             workers: Arc::clone(&workers),
             password_cache: Arc::clone(&password_cache),

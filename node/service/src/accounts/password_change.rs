@@ -2,7 +2,7 @@
 //! sessions and login tokens.
 
 use super::features::replicates;
-use super::input::{CREDENTIAL_BYTES_MAX, parameters};
+use super::input::{CREDENTIAL_BYTES_MAX, check_new_password, parameters};
 use super::passwords::{Stored, flags};
 use super::requester::Secret;
 use super::{Accounts, Requester, imported, stamps};
@@ -74,12 +74,7 @@ impl Accounts {
     ) -> Result<bool, Error> {
         self.refuse_address(account, "a password")?;
         self.users.refuse_changes()?;
-        if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
-            return Err(parameters(&format!(
-                "auth.pwd: {} bytes; must be 1 to {CREDENTIAL_BYTES_MAX}",
-                new.len()
-            )));
-        }
+        check_new_password(&self.runtime.config.accounts.passwords, "auth.pwd", &new)?;
         self.records.refuse_bot(account, "password").await?;
         if replicates(&self.runtime) && self.replication.find(account).await?.is_none() {
             return Ok(false);
@@ -120,12 +115,7 @@ impl Accounts {
         } = change;
         self.refuse_address(account, "a password")?;
         self.users.refuse_changes()?;
-        if new.is_empty() || new.len() > CREDENTIAL_BYTES_MAX {
-            return Err(parameters(&format!(
-                "request.reqStr2: {} bytes; a password must be 1 to {CREDENTIAL_BYTES_MAX}",
-                new.len()
-            )));
-        }
+        check_new_password(&self.runtime.config.accounts.passwords, "request.reqStr2", &new)?;
         if old.len() > CREDENTIAL_BYTES_MAX {
             return Ok(PasswordChange::WrongPassword);
         }
@@ -144,7 +134,11 @@ impl Accounts {
             imported::before_password(&self.runtime, account, domain, &stored)
         });
         let stays_temporary = old == new && flags::is_temporary(&stored);
-        if !self.workers.verify(requester, old, Some(present)).await? {
+        if !self
+            .passwords
+            .confirm(account, requester, (old, Some(present)))
+            .await?
+        {
             self.limits.count_failed_login(requester, Secret::Password);
             return refreshed.map(|()| PasswordChange::WrongPassword);
         }

@@ -1,6 +1,6 @@
 //! Account registration.
 
-use super::input::{CREDENTIAL_BYTES_MAX, parameters};
+use super::input::{CREDENTIAL_BYTES_MAX, check_new_password, parameters};
 use super::invitation_codes::CheckedCode;
 use super::records::{recorded, refuse_self_registered};
 use super::verification::credentials;
@@ -43,7 +43,7 @@ impl Accounts {
             None
         };
         // Validates first, so that a malformed request does not count against the rate limit.
-        credentials(&self.runtime, auth)?;
+        self.new_credentials(auth)?;
         self.limits
             .address_rates
             .registrations
@@ -89,7 +89,7 @@ impl Accounts {
         profile: Vec<u8>,
     ) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
-        let (name, password) = credentials(&self.runtime, auth)?;
+        let (name, password) = self.new_credentials(auth)?;
         let id = name.id.clone();
         if self.records.has_row(&id).await? {
             return Err(Error::AccountExists);
@@ -121,6 +121,13 @@ impl Accounts {
             }
             Created::Exists => Err(Error::AccountExists),
         }
+    }
+
+    /// Validates and returns the name and password of a new account.
+    fn new_credentials<'a>(&self, auth: &'a TimAuth) -> Result<(LoginName, &'a str), Error> {
+        let (name, password) = credentials(&self.runtime, auth)?;
+        check_new_password(&self.runtime.config.accounts.passwords, "auth.pwd", password)?;
+        Ok((name, password))
     }
 
     /// Creates an account with an imported hash. An existing account is left unchanged.

@@ -119,7 +119,10 @@ impl Accounts {
             })
         });
         let matches = (1..=CREDENTIAL_BYTES_MAX).contains(&password.len())
-            && self.workers.verify(requester, password, stored).await?;
+            && self
+                .passwords
+                .confirm(account, requester, (password, stored))
+                .await?;
         if !matches {
             self.limits.count_failed_login(requester, Secret::Password);
             refreshed?;

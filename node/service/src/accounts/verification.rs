@@ -2,6 +2,7 @@
 
 use super::callback::Callback;
 use super::features::replicates;
+use super::guesses::{Guesses, Target};
 use super::input::{CREDENTIAL_BYTES_MAX, parameters};
 use super::password_cache::{self, PasswordCache};
 use super::passwords::{PasswordWorkers, Stored, flags};
@@ -14,6 +15,7 @@ use crate::error::Error;
 use std::sync::Arc;
 use tim_catalogue::protocol::{REFUSED_BY_A_RULE, TEMPORARY_PASSWORD_EXPIRED};
 use tim_core::id::AccountId;
+use tim_node_runtime::databases::token_record::named_device;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
 use tim_wire::{ErrorCode, TimAuth};
@@ -52,6 +54,7 @@ pub struct PasswordVerifier {
     pub(super) replication: Arc<Replication>,
     pub(super) records: Arc<Records>,
     pub(super) callback: Arc<Callback>,
+    pub(super) guesses: Guesses,
 }
 
 impl PasswordVerifier {
@@ -70,6 +73,34 @@ impl PasswordVerifier {
         Ok(self.workers.verify(requester, password, stored).await?)
     }
 
+    /// Runs the check of a console user's password within that name's limit of wrong passwords.
+    pub async fn limit_administrator<T>(
+        &self,
+        name: &str,
+        requester: Requester,
+        check: impl Future<Output = Result<Option<T>, Error>>,
+    ) -> Result<Option<T>, Error> {
+        self.guesses
+            .limit(Target::Administrator(name), requester, check)
+            .await
+    }
+
+    /// Returns whether the password that an account's session confirms matches the stored hash.
+    #[crate::boxed]
+    pub(super) async fn confirm(
+        &self,
+        account: &AccountId,
+        requester: Requester,
+        (password, stored): (String, Option<Stored>),
+    ) -> Result<bool, Error> {
+        let check = async {
+            let matches = self.workers.verify(requester, password, stored).await?;
+            Ok::<_, Error>(matches.then_some(()))
+        };
+        let confirmed = self.guesses.limit(Target::Session(account), requester, check);
+        Ok(confirmed.await?.is_some())
+    }
+
     /// Verifies a name and password against the user source, after calling the login callback. An unknown
     /// name takes as long as a wrong password.
     #[crate::boxed]
@@ -79,6 +110,20 @@ impl PasswordVerifier {
                 "passwords are disabled (accounts.password_login): log in with a token from the application";
             return Err(Error::refused(ErrorCode::NoPass, &REFUSED_BY_A_RULE, detail));
         }
+        let own = credentials(&self.runtime, auth).ok();
+        let own = own.filter(|_| !self.users.are_external());
+        let device = named_device(auth);
+        let target = match &own {
+            Some((name, _)) => Target::Account(&name.id, device),
+            None => Target::Name(auth.name.as_deref().unwrap_or_default(), device),
+        };
+        self.guesses
+            .limit(target, requester, self.check(auth, requester))
+            .await
+    }
+
+    #[crate::boxed]
+    async fn check(&self, auth: &TimAuth, requester: Requester) -> Result<Option<Verified>, Error> {
         if !self.callback.agrees(auth, requester).await? {
             return Ok(None);
         }

@@ -1,9 +1,13 @@
-//! Enforces `limits.stored_bytes_per_account_max` on the sender's node. [`tim_core::budget`] has the rules.
+//! Enforces the limits on what an account stores, on the sender's node: the size of a message, the daily
+//! budget and `limits.stored_bytes_per_account_max`. [`tim_core::budget`] has the rules.
 
 mod count;
 
+use super::daily::{self, DailyBudgets};
 use crate::command::{Body, Command};
+use crate::draft::Draft;
 use crate::error::Error;
+use crate::principal::{Principal, Traffic};
 use crate::tenants::settings::settings_of;
 use count::Counter;
 use parking_lot::Mutex;
@@ -19,6 +23,7 @@ use tim_wire::ErrorCode;
 use tim_wire::extension::message::{CALL, KEY_EPOCH};
 
 const KEY: &str = "limits.stored_bytes_per_account_max";
+const SIZE_KEY: &str = "limits.message_bytes_max";
 const TENANT_KEY: &str = "tenants.list.quotas.stored_bytes_per_account_max";
 /// The most accounts whose credit a node keeps.
 const ACCOUNTS_MAX: u64 = 200_000;
@@ -54,10 +59,11 @@ pub(crate) struct Prepaid {
 #[derive(Debug)]
 pub struct Budgets {
     runtime: Arc<Runtime>,
-    /// Whether the cluster or any tenant has a limit.
+    /// Whether the cluster or any tenant has a lifetime budget.
     is_limited: bool,
     accounts: ExpiringCache<AccountId, Arc<Mutex<Local>>>,
     counter: Arc<Counter>,
+    daily: DailyBudgets,
 }
 
 fn is_empty(Body(message): &Body) -> bool {
@@ -91,6 +97,7 @@ impl Budgets {
             is_limited,
             accounts: ExpiringCache::new(ACCOUNTS_MAX, CREDIT_LIFETIME),
             counter: Arc::new(Counter::new(Arc::clone(&runtime))),
+            daily: DailyBudgets::new(runtime.config.limits.stored_bytes_per_account_per_day),
             runtime,
         }
     }
@@ -112,12 +119,9 @@ impl Budgets {
 
     /// Charges a command that writes to conversation lists before it has a draft, so that a refused one
     /// stores nothing.
-    pub(crate) async fn admit_command(
-        &self,
-        sender: &AccountId,
-        command: &Command,
-    ) -> Result<Prepaid, Error> {
+    pub(crate) async fn admit_command(&self, from: &Principal, command: &Command) -> Result<Prepaid, Error> {
         let mut prepaid = Prepaid::default();
+        let sender = &from.account;
         if !self.applies_to(sender) {
             return Ok(prepaid);
         }
@@ -145,14 +149,33 @@ impl Budgets {
             _ => return Ok(prepaid),
         };
         let charge = Charge::new(operation, NOTICE_BYTES + text.len());
-        self.pay(sender, charge, None).await?;
+        self.pay((sender, from.traffic()), charge, None).await?;
         prepaid.bytes = charge.bytes;
         Ok(prepaid)
     }
 
+    /// Refuses a user's message that exceeds `limits.message_bytes_max`.
+    pub(crate) fn check_size(&self, from: &Principal, draft: &Draft) -> Result<(), Error> {
+        let limit = self.runtime.config.limits.message_bytes_max as usize;
+        let bytes = draft.submission.body.len();
+        if limit == 0 || bytes <= limit || draft.traffic == Traffic::Backend || from.is_streaming {
+            return Ok(());
+        }
+        self.runtime.metrics.limit_reached(SIZE_KEY);
+        let detail = format!(
+            "the message is {bytes} bytes, and {SIZE_KEY} is {limit}: split it, or send it as an attachment"
+        );
+        Err(Error::refused(
+            ErrorCode::Parameters,
+            &protocol::MESSAGE_TOO_LARGE,
+            detail,
+        ))
+    }
+
     /// Charges a submission to its sender. The future is ready at once while the node has credit for the
     /// account.
-    pub(crate) async fn admit(&self, submission: &Submission, prepaid: Prepaid) -> Result<(), Error> {
+    pub(crate) async fn admit(&self, draft: &Draft, prepaid: Prepaid) -> Result<(), Error> {
+        let submission = &draft.submission;
         if !self.applies_to(&submission.sender) {
             return Ok(());
         }
@@ -161,7 +184,8 @@ impl Budgets {
         if prepaid.removes_reaction || (prepaid.may_end_call && submission.body.len() <= SIGNAL_BYTES_MAX) {
             charge.purpose = Purpose::Protection;
         }
-        self.pay(&submission.sender, charge, Some(submission)).await
+        self.pay((&submission.sender, draft.traffic), charge, Some(submission))
+            .await
     }
 
     /// Charges a new key epoch in each of an account's conversations. Once its keys are stored, none of them
@@ -173,11 +197,11 @@ impl Budgets {
         }
         let mut charge = Charge::new(Operation::Rekey, 0);
         charge.bytes *= self.runtime.databases.listed(account).await?.len() as u64;
-        self.pay(account, charge, None).await
+        self.pay((account, Traffic::User), charge, None).await
     }
 
     fn applies_to(&self, account: &AccountId) -> bool {
-        self.is_limited && !account.is_reserved()
+        (self.is_limited || self.daily.is_limited()) && !account.is_reserved()
     }
 
     /// Returns an account's limit with its key.
@@ -194,10 +218,21 @@ impl Budgets {
 
     async fn pay(
         &self,
-        account: &AccountId,
+        (account, traffic): (&AccountId, Traffic),
         charge: Charge,
         submission: Option<&Submission>,
     ) -> Result<(), Error> {
+        let is_metered = match traffic {
+            Traffic::User => true,
+            Traffic::Benchmark => !self.runtime.config.limits.exempt_benchmarks,
+            Traffic::Backend => false,
+        };
+        if is_metered && let Err(refusal) = self.daily.pay(account, charge, clock::now()) {
+            return self.refuse_unless_stored(refusal, submission).await;
+        }
+        if !self.is_limited {
+            return Ok(());
+        }
         let limit = self.limit_of(account).await?;
         if limit.1 == 0 {
             return Ok(());
@@ -213,6 +248,22 @@ impl Budgets {
         } else {
             self.lease(account, &local, (charge, limit), submission).await
         }
+    }
+
+    /// The retry of a stored message needs no budget, and must get its echo.
+    #[crate::boxed]
+    async fn refuse_unless_stored(
+        &self,
+        refusal: Error,
+        submission: Option<&Submission>,
+    ) -> Result<(), Error> {
+        if let Some(submission) = submission
+            && self.runtime.databases.repeated_entry(submission).await?.is_some()
+        {
+            return Ok(());
+        }
+        self.runtime.metrics.limit_reached(daily::KEY);
+        Err(refusal)
     }
 
     #[crate::boxed]

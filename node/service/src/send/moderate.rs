@@ -83,7 +83,7 @@ impl Subject {
         Box::new(Unmoderated { draft, subject: self })
     }
 
-    fn item(&self, Draft { submission, room }: &Draft) -> Result<Item, Error> {
+    fn item(&self, Draft { submission, room, .. }: &Draft) -> Result<Item, Error> {
         let content = match &self.notice {
             Some(text) => TimMessage {
                 od_type: BUSINESS,

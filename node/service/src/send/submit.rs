@@ -77,7 +77,7 @@ impl SendPath {
         let principal = bot.as_ref().unwrap_or(principal);
         self.limit_unsolicited(principal, &command).await?;
         let tenant = self.admit_for_tenant(principal, &command).await?;
-        let prepaid = self.budgets.admit_command(&principal.account, &command).await?;
+        let prepaid = self.budgets.admit_command(principal, &command).await?;
         let subject = match self.send_hooks.of(tenant.as_ref()) {
             Some(_) => Subject::of(principal, tenant, &command),
             None => None,
@@ -125,7 +125,8 @@ impl SendPath {
             }
         };
         let draft = self.addresses.finish(draft).await?;
-        self.budgets.admit(&draft.submission, prepaid).await?;
+        self.budgets.check_size(principal, &draft)?;
+        self.budgets.admit(&draft, prepaid).await?;
         Ok(match subject {
             Some(subject) => Prepared::Moderate(subject.with(draft)),
             None => Prepared::Store(draft),
@@ -161,7 +162,7 @@ impl SendPath {
     /// Stores a draft without calling the send hook, so users' text must come through [`Self::submit`].
     #[crate::boxed]
     pub(crate) async fn commit(&self, draft: Draft) -> Result<Outcome, Error> {
-        self.budgets.admit(&draft.submission, Prepaid::default()).await?;
+        self.budgets.admit(&draft, Prepaid::default()).await?;
         self.commit_prepared(draft).await
     }
 

@@ -194,7 +194,8 @@ impl Task {
         if let Some(repeated) = repeated {
             return repeated.confirm(command);
         }
-        match self.streams.send_path.submit(&self.from, command).await? {
+        let from = self.from.clone().streaming();
+        match self.streams.send_path.submit(&from, command).await? {
             Outcome::Stored { mid, .. } => Ok(mid),
             _ => Err(Error::overloaded("the streamed message was not stored")),
         }

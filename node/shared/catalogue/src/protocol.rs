@@ -642,4 +642,34 @@ causes! {
         remedy: "ask an administrator to set a new password",
         severity: Stays,
     }
+
+    DAILY_BUDGET_USED = "TIM-P225" {
+        name: "daily_budget_used",
+        reason: "DailyBudgetUsed",
+        what: "The account has used up its daily storage budget.",
+        why: "The messages, edits, reactions, notices and keys that it has recently sent exceed limits.stored_bytes_per_account_per_day.",
+        meaning: "Nothing was stored. The budget refills continuously. The account can still receive, erase, leave and block.",
+        remedy: "send it again after the time in the error, or raise the limit; for tim bench, set limits.exempt_benchmarks",
+        severity: Stays,
+    }
+
+    MESSAGE_TOO_LARGE = "TIM-P226" {
+        name: "message_too_large",
+        reason: "MessageTooLarge",
+        what: "A message is too large.",
+        why: "It exceeds limits.message_bytes_max.",
+        meaning: "Nothing was stored. The connection stays open.",
+        remedy: "split the message, send its content as an attachment, or raise the limit",
+        severity: Stays,
+    }
+
+    PASSWORD_TOO_SHORT = "TIM-P227" {
+        name: "password_too_short",
+        reason: "PasswordTooShort",
+        what: "A new password is too short.",
+        why: "It has fewer characters than accounts.passwords.characters_min.",
+        meaning: "Nothing was changed. Existing passwords keep working.",
+        remedy: "choose a longer password",
+        severity: Stays,
+    }
 }

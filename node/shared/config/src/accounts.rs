@@ -139,11 +139,13 @@ impl Registration {
     }
 }
 
-/// Section `[accounts.passwords]`: argon2id hashing, which runs off the I/O threads.
+/// Section `[accounts.passwords]`: the length of new passwords, and argon2id hashing, which runs off the I/O threads.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct Passwords {
+    /// Minimum length of a new password, in characters. Existing and imported passwords keep working.
+    pub characters_min: u32,
     /// Argon2id memory cost, in KiB. OWASP recommends 19 MiB with two iterations and parallelism 1.
     pub memory_kib: u32,
     /// Argon2id iteration count.
@@ -195,6 +197,7 @@ impl Default for Accounts {
 impl Default for Passwords {
     fn default() -> Self {
         Self {
+            characters_min: 8,
             memory_kib: 19_456,
             iterations: 2,
             workers: 1,
@@ -269,6 +272,8 @@ impl Accounts {
             1..=86_400,
         )?;
         let passwords = &self.passwords;
+        let characters = u64::from(passwords.characters_min);
+        LoadError::in_range("accounts.passwords.characters_min", characters, 1..=64)?;
         LoadError::in_range(
             "accounts.passwords.memory_kib",
             u64::from(passwords.memory_kib),

@@ -59,6 +59,11 @@ pub struct Limits {
     /// limit. IPv6 addresses are grouped by /64. Behind a proxy, set `listeners.trusted_proxies`, or all
     /// clients share one limit. Wrong tokens and credentials are counted separately, with the same limit.
     pub failed_logins_per_address_per_minute: u32,
+    /// Rate limit and burst size for wrong passwords per account, from any address, per node and hour. Above
+    /// it, password logins are asked to retry, and other password checks fail with 5104. Each of the
+    /// account's named devices, each address that it has logged in from, and the admin API may then fail as
+    /// often again. Sessions, tokens and device credentials are not affected. 0 disables the limit.
+    pub failed_logins_per_account_per_hour: u32,
     /// Rate limit and burst size for registrations per client IP address, per minute. Excess requests fail
     /// with 5104. 0 disables the limit. Addresses are grouped as for `failed_logins_per_address_per_minute`.
     pub registrations_per_address_per_minute: u32,
@@ -87,6 +92,17 @@ pub struct Limits {
     /// that it has sent, in bytes. Further ones fail with 4111. Attachments have their own quota. 0 disables
     /// the limit.
     pub stored_bytes_per_account_max: u64,
+    /// Daily storage budget of one user on one node, in bytes, for the same data as
+    /// `stored_bytes_per_account_max`. It refills continuously. Further messages fail with 4111. The admin
+    /// APIs, imports and bot accounts are exempt. 0 disables the limit.
+    pub stored_bytes_per_account_per_day: u64,
+    /// Exempts the sessions of `tim bench` from `stored_bytes_per_account_per_day`. Any client can claim to
+    /// be one. `tim up` sets it for a cluster that only its own machine can reach.
+    pub exempt_benchmarks: bool,
+    /// Maximum size of a stored message or edit from a user, with all its fields, in bytes. A larger one
+    /// fails with 4104. The admin APIs, imports and bot accounts are exempt, and streamed messages have their
+    /// own limit. 0 leaves only `frame_bytes_max`.
+    pub message_bytes_max: u32,
     /// Maximum size of a big-data frame (commands 95, 96, 97) reassembled from several messages, in bytes.
     pub big_data_bytes_max: u32,
     /// Maximum size of a frame sent to atim-style clients, in bytes; atim disconnects on larger frames. These
@@ -139,6 +155,7 @@ impl Default for Limits {
             account_requests_per_second: 10_000,
             node_requests_per_second: 0,
             failed_logins_per_address_per_minute: 60,
+            failed_logins_per_account_per_hour: 30,
             registrations_per_address_per_minute: 10,
             relationship_changes_per_minute: 100,
             account_lookups_per_minute: 30,
@@ -147,6 +164,9 @@ impl Default for Limits {
             blocks_from_non_friends_max: 1_000,
             friend_requests_max: 1_000,
             stored_bytes_per_account_max: 0,
+            stored_bytes_per_account_per_day: 100 << 20,
+            exempt_benchmarks: false,
+            message_bytes_max: 256 << 10,
             big_data_bytes_max: 8 << 20,
             atim_frame_bytes_max: 8 << 10,
             atim_field_bytes_max: 1 << 10,
@@ -167,6 +187,8 @@ impl Limits {
         LoadError::in_range("limits.batch_interval_millis_max", interval, 0..=100)?;
         let budget = self.stored_bytes_per_account_max;
         LoadError::in_range("limits.stored_bytes_per_account_max", budget, 0..=1 << 50)?;
+        let daily = self.stored_bytes_per_account_per_day;
+        LoadError::in_range("limits.stored_bytes_per_account_per_day", daily, 0..=1 << 50)?;
         self.validate_sizes()
     }
 
@@ -268,6 +290,10 @@ impl Limits {
             (
                 "limits.failed_logins_per_address_per_minute",
                 self.failed_logins_per_address_per_minute,
+            ),
+            (
+                "limits.failed_logins_per_account_per_hour",
+                self.failed_logins_per_account_per_hour,
             ),
             (
                 "limits.registrations_per_address_per_minute",

@@ -1,6 +1,7 @@
 //! The external endpoint that authorises each login.
 
 use crate::LoadError;
+use crate::sign_on::{SECURE, secure_origin};
 use serde::{Deserialize, Serialize};
 
 /// Section `[accounts.callback]`: an external endpoint authorises each login before its credentials are
@@ -10,7 +11,8 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct LoginCallback {
     /// URL that receives each login as a JSON POST (`TimAuth`, including the password). The login proceeds if
-    /// the first byte of the response is 1. Empty disables the callback.
+    /// the first byte of the response is 1. It must use `https://`, except on `localhost` and `127.0.0.1`.
+    /// Empty disables the callback.
     pub url: String,
     /// Request timeout, in milliseconds.
     pub timeout_millis: u64,
@@ -30,9 +32,11 @@ impl Default for LoginCallback {
 
 impl LoginCallback {
     pub(crate) fn validate(&self) -> Result<(), LoadError> {
-        if !self.url.is_empty() && !crate::webhooks::is_address(&self.url) {
-            let valid = "http://HOST/… or https://HOST/…, without a user, a password or a fragment";
-            return Err(LoadError::invalid("accounts.callback.url", "…", valid));
+        if !self.url.is_empty() && secure_origin(&self.url).is_none() {
+            let valid = format!(
+                "https://HOST/…, without a user, a password or a fragment; {SECURE}, because the request holds a password"
+            );
+            return Err(LoadError::invalid("accounts.callback.url", "…", &valid));
         }
         LoadError::in_range(
             "accounts.callback.timeout_millis",
@@ -58,6 +62,11 @@ mod tests {
         assert!(LoginCallback::default().validate().is_ok());
         assert!(with("https://example.org/auth", 1).validate().is_ok());
         assert!(with("example.org/auth", 1).validate().is_err());
+        assert!(with("http://127.0.0.1:8080/auth?key=1", 1).validate().is_ok());
+        for plain in ["http://example.org/auth", "http://localhost.example.org/"] {
+            let error = with(plain, 1).validate().unwrap_err().to_string();
+            assert!(error.contains("accounts.callback.url") && error.contains("https://"));
+        }
         assert!(with("", 0).validate().is_err());
     }
 }

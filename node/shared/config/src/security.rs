@@ -5,10 +5,14 @@ use serde::{Deserialize, Serialize};
 /// The habits of upstream tim.
 const COMPATIBLE: &str = r#"
 accounts.burn_unmarked_messages = true
+accounts.passwords.characters_min = 1
 accounts.registration = "open"
 admin.tim_api_accepts_registered_names = true
+limits.failed_logins_per_account_per_hour = 0
 limits.failed_logins_per_address_per_minute = 600
+limits.message_bytes_max = 0
 limits.registrations_per_address_per_minute = 600
+limits.stored_bytes_per_account_per_day = 0
 mailboxes.bytes_max = 16777216 # 16 MiB
 mailboxes.tokens_per_day = 64
 mailboxes.total_bytes_max = 0

@@ -26,7 +26,8 @@ pub enum Users {
 #[serde(deny_unknown_fields, default)]
 pub struct UserDatabase {
     /// File with the DSN of the external user database (sqlite, postgres, mysql or mariadb). Treated as a
-    /// secret. Reloaded when it changes.
+    /// secret. Reloaded when it changes. Unless the DSN has `sslmode` or `ssl-mode`, a server that is not on
+    /// loopback or a Unix socket needs TLS and a valid certificate for its host name.
     pub dsn_file: Outbound,
     /// Login query. With two parameters (name, password), it returns the account ID, or no row to reject the
     /// login. With one (name), it returns the ID and a password hash (Argon2 in PHC format, or bcrypt) for

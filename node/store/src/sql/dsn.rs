@@ -9,12 +9,13 @@ mod postgres;
 mod url;
 
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use sqlx::mysql::MySqlConnectOptions;
-use sqlx::postgres::PgConnectOptions;
+use sqlx::mysql::{MySqlConnectOptions, MySqlSslMode};
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
 
 /// The supported schemes, as error messages list them.
 pub const KNOWN_SCHEMES: &str = "sqlite, postgres, postgresql, mysql, mariadb";
@@ -94,6 +95,8 @@ pub(crate) struct Server {
     pub(crate) keepalive: Vec<(&'static str, u32)>,
     /// Certificates and keys that the driver reads.
     pub(crate) files: Vec<String>,
+    /// Whether the DSN has `sslmode` or `ssl-mode`.
+    pub(crate) states_ssl_mode: bool,
 }
 
 /// One address of a database.
@@ -144,6 +147,14 @@ impl Server {
     }
 }
 
+/// Returns whether a host is a Unix socket or on loopback.
+fn is_local(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    host.starts_with('/')
+        || host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|address| address.is_loopback())
+}
+
 impl fmt::Debug for Server {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.place())
@@ -151,6 +162,32 @@ impl fmt::Debug for Server {
 }
 
 impl Dsn {
+    /// Requires TLS and a certificate for the host's name from each remote host, unless the DSN states a
+    /// mode. The driver trusts the public authorities even beside a named one, so the name must be checked.
+    pub(crate) fn verified_by_default(mut self) -> Self {
+        if let Target::Server(server) = &mut self.target
+            && !server.states_ssl_mode
+        {
+            for host in &mut server.hosts {
+                match &mut host.options {
+                    Options::Postgres(options)
+                        if options.get_socket().is_none() && !is_local(options.get_host()) =>
+                    {
+                        **options = PgConnectOptions::clone(options).ssl_mode(PgSslMode::VerifyFull);
+                    }
+                    Options::MySql(options)
+                        if options.get_socket().is_none() && !is_local(options.get_host()) =>
+                    {
+                        **options =
+                            MySqlConnectOptions::clone(options).ssl_mode(MySqlSslMode::VerifyIdentity);
+                    }
+                    Options::Postgres(_) | Options::MySql(_) => {}
+                }
+            }
+        }
+        self
+    }
+
     #[must_use]
     pub fn engine(&self) -> Engine {
         self.engine

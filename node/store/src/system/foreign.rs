@@ -48,6 +48,9 @@ pub enum StatementError {
     /// The database is unreachable, so the statement is unchecked. A retry may help.
     #[error("{0}")]
     Unreachable(String),
+    /// The DSN states no TLS mode, and the server has no TLS or no trusted certificate.
+    #[error("{0}")]
+    Untrusted(String),
     /// The database rejects the statement, until it or the tables are changed.
     #[error("{0}")]
     Refused(String),
@@ -113,6 +116,7 @@ pub struct Foreign {
     engine: Engine,
     timeout: Duration,
     rows_max: usize,
+    states_ssl_mode: bool,
 }
 
 impl Foreign {
@@ -121,7 +125,7 @@ impl Foreign {
     /// # Errors
     /// The DSN is invalid.
     pub fn open(dsn: &str, connections: u32, timeout: Duration, rows_max: usize) -> Result<Self, BadDsn> {
-        let dsn: Dsn = dsn.parse()?;
+        let dsn = dsn.parse::<Dsn>()?.verified_by_default();
         let pool = match &dsn.target {
             Target::Sqlite(path) => {
                 let options = SqliteConnectOptions::new()
@@ -150,6 +154,7 @@ impl Foreign {
             engine: dsn.engine(),
             timeout,
             rows_max,
+            states_ssl_mode: matches!(&dsn.target, Target::Server(server) if server.states_ssl_mode),
         })
     }
 
@@ -199,7 +204,12 @@ impl Foreign {
                     let mut connection = pool.acquire().await.map_err(DriverError::from)?;
                     return prepare::<Sqlite>(&mut connection, text, parameters, reads).await;
                 }
-                Connections::Server(pool) => pool.begin(Isolation::Session).await?,
+                Connections::Server(pool) => match pool.begin(Isolation::Session).await {
+                    Err(error) if error.is_tls() && !self.states_ssl_mode => {
+                        return Err(StatementError::Untrusted(error.to_string()));
+                    }
+                    lease => lease?,
+                },
             };
             let prepared = match lease.driver()? {
                 Driver::Postgres(driver) => prepare::<Postgres>(driver, text, parameters, reads).await,

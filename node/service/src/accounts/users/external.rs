@@ -32,6 +32,9 @@ pub(super) const ROSTER: &str = "accounts.database.roster";
 pub(super) const ROOMS: &str = "accounts.database.rooms";
 pub(super) const ROOM_MEMBERS: &str = "accounts.database.room_members";
 
+const TRUST_REMEDY: &str = "give the server a certificate for the DSN's host name, and name its authority with \
+    sslrootcert or ssl-ca; on a trusted network, add sslmode=prefer or ssl-mode=PREFERRED to the DSN";
+
 /// A statement's configuration key and its text.
 pub(super) type Statement<'a> = (&'static str, &'a str);
 
@@ -258,6 +261,12 @@ impl ExternalDatabase {
                 Err(StatementError::Unreachable(reason)) => {
                     self.failed(&reason);
                     return Ok(());
+                }
+                // The node would reject every login, so it must not replace one that works.
+                Err(StatementError::Untrusted(reason)) => {
+                    let observed =
+                        format!("accounts.database.dsn_file: the server is not verified: {reason}");
+                    return Err(Report::new(&wrong::INVALID_VALUE, observed).with_remedy(TRUST_REMEDY));
                 }
                 Err(StatementError::Refused(reason)) => {
                     let observed = format!("{key}: the database rejected the statement: {reason}");

@@ -60,6 +60,7 @@ fn shared_options(url: &Url, server: &mut Server) -> Result<MySqlConnectOptions,
         has_ca |= key == "sslca";
         options = match key.as_str() {
             "sslmode" => {
+                server.states_ssl_mode = true;
                 let values = "DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY";
                 options.ssl_mode(value.parse().map_err(|_| parameter.expected(values))?)
             }

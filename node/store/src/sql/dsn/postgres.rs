@@ -83,6 +83,7 @@ impl Settings {
             "applicationname" => self.pass("application_name", value),
             "fallbackapplicationname" => self.fallback_name = Some(value.to_owned()),
             "sslmode" => {
+                self.server.states_ssl_mode = true;
                 let values = "disable, allow, prefer, require, verify-ca or verify-full";
                 self.ssl_mode = Some(value.parse().map_err(|_| parameter.expected(values))?);
             }

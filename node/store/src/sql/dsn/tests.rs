@@ -146,3 +146,31 @@ proptest! {
         prop_assert!(!shown.contains("CANARY"), "{shown}");
     }
 }
+
+#[test]
+fn remote_user_database_is_verified_unless_the_dsn_states_a_mode() {
+    for (text, expected) in [
+        ("postgres://h/d", "VerifyFull"),
+        ("postgres://h/d?ssl=true", "VerifyFull"),
+        ("postgres://h/d?sslrootcert=/ca", "VerifyFull"),
+        ("postgres://127.0.0.1,h/d", "Prefer VerifyFull"),
+        ("postgres://h/d?sslmode=prefer", "Prefer"),
+        ("postgres://h/d?sslmode=disable", "Disable"),
+        ("postgres:///d?host=/run", "Disable"),
+        ("mysql://h/d", "VerifyIdentity"),
+        ("mysql://h/d?ssl-ca=/ca", "VerifyIdentity"),
+        ("mysql://h/d?ssl-mode=REQUIRED", "Required"),
+        ("mysql://h/d?socket=/run/mysql", "Preferred"),
+        ("mysql://localhost/d", "Preferred"),
+        ("mysql://[::1]/d", "Preferred"),
+    ] {
+        let Target::Server(server) = text.parse::<Dsn>().unwrap().verified_by_default().target else {
+            panic!("{text} names a server");
+        };
+        let modes = server.hosts.iter().map(|host| match &host.options {
+            Options::Postgres(options) => format!("{:?}", options.get_ssl_mode()),
+            Options::MySql(options) => format!("{:?}", options.get_ssl_mode()),
+        });
+        assert_eq!(Vec::from_iter(modes).join(" "), expected, "{text}");
+    }
+}

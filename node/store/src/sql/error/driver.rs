@@ -105,6 +105,11 @@ impl DriverError {
         matches!(self.fault, Fault::Refused | Fault::Tls | Fault::Crowded)
     }
 
+    /// Whether TLS could not be negotiated, or the certificate is not trusted.
+    pub(crate) fn is_tls(&self) -> bool {
+        matches!(self.fault, Fault::Tls)
+    }
+
     /// Whether PostgreSQL has aborted the transaction, and skipped the rest of the request.
     pub(crate) fn is_rejection(&self) -> bool {
         self.rejection.is_some()
