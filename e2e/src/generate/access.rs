@@ -4,7 +4,7 @@ use super::page_head;
 use std::fmt::Write as _;
 use tim_node_admin::{Bots, Tenants};
 use tim_node_service::messenger;
-use tim_node_service::policy::{self, Fetch, Ordering, Route};
+use tim_node_service::policy::{self, Content, Ending, Fetch, Hook, Ordering, Route, WritePath};
 
 const LEAD: &str = "These tables show which credentials reach each operation and admin route. \
     A user's [permissions](permissions.md) apply on top.";
@@ -15,6 +15,17 @@ A *fetch* is a read without a session. In a session, later frames wait for an *e
 do not wait for a *background* one, and an *immediate* one does not wait for background operations.
 
 | Operation | Connection | Bots | Ordering |
+|---|---|---|---|
+";
+
+const WRITE_PATHS: &str = "
+## Paths of a user's content
+
+A mute, a closed room, a removal and a ban stop a path in that room. They also stop it in a direct conversation that only this room allows:
+with a message that names the room, or under `accounts.reach: assigned`. A block stops it if the blocker is its only recipient.
+If a leader has closed the room, the leaders can still pin, change the details and the member list, and add a note to a removal.
+
+| Path | Operations and commands | Stopped by | Send hook |
 |---|---|---|---|
 ";
 
@@ -52,6 +63,8 @@ pub(super) fn render() -> String {
             operation.name
         );
     }
+    page.push_str(WRITE_PATHS);
+    page.extend(WritePath::ALL.iter().copied().map(write_path));
     page.push_str(ROUTES);
     let mut routes = tim_node_admin::routes();
     routes.sort_by(|one, other| one.path.cmp(&other.path));
@@ -71,4 +84,34 @@ pub(super) fn render() -> String {
         let _ = writeln!(page, "| `{method} {path}` | {role} | {tenants} | {bots} |");
     }
     page
+}
+
+fn write_path(path: WritePath) -> String {
+    let operations = messenger::policies().filter(|operation| operation.content == Content::Carries(path));
+    let mut requests = Vec::from_iter(path.commands().map(|command| command.number().to_string()));
+    requests.extend(operations.map(|operation| format!("`{}`", operation.name)));
+    let rules = path.rules();
+    let endings = Vec::from_iter(rules.stopped_by.iter().map(|ending| match ending {
+        Ending::Mute => "mute",
+        Ending::Closing => "closing",
+        Ending::Removal => "removal",
+        Ending::Ban => "ban",
+        Ending::Block => "block",
+    }));
+    let endings = if endings.is_empty() {
+        "none; it uses no room".to_owned()
+    } else {
+        endings.join(", ")
+    };
+    let hook = match rules.hook {
+        Hook::Seen => "sees it".to_owned(),
+        Hook::NoText => "no text to see".to_owned(),
+        Hook::Unseen => "no; see `accounts.allow_unmoderated_content`".to_owned(),
+        Hook::OwnSetting(key) => format!("no; see `{key}`"),
+    };
+    format!(
+        "| {} | {} | {endings} | {hook} |\n",
+        rules.name,
+        requests.join(", ")
+    )
 }

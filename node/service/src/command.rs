@@ -1,6 +1,7 @@
 //! What a principal can do to a conversation.
 
-use tim_core::conversation::{Operation, RoomChange, RoomOperation};
+use crate::policy::WritePath;
+use tim_core::conversation::{Operation, RoomChange, RoomOperation, RoomProfile};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::session::Receiver;
 use tim_wire::TimMessage;
@@ -57,6 +58,39 @@ pub enum Command {
         room: RoomId,
         change: Box<RoomChange>,
     },
+}
+
+impl Command {
+    /// Returns the path on which it brings its sender's content to other users, if it has any.
+    pub(crate) fn write_path(&self) -> Option<WritePath> {
+        match self {
+            Self::SendDirect { operation, .. } => message_path(*operation),
+            Self::SendToRoom { operation, .. } => message_path(Operation::Room(*operation)),
+            Self::Relay { .. } => Some(WritePath::Transient),
+            Self::Notify { .. } => None,
+            Self::Roster { operation, text, .. } => {
+                (*operation == Operation::AddFriend && !text.is_empty()).then_some(WritePath::FriendNote)
+            }
+            Self::CreateRoom { topic, .. } => (!topic.is_empty()).then_some(WritePath::RoomDetails),
+            Self::Membership { operation, text, .. } => match operation {
+                _ if text.is_empty() => None,
+                RoomOperation::Join => Some(WritePath::JoinNote),
+                _ => Some(WritePath::MembershipNote),
+            },
+            Self::UpdateRoom { change, .. } => {
+                (change.profile != RoomProfile::default()).then_some(WritePath::RoomDetails)
+            }
+        }
+    }
+}
+
+fn message_path(operation: Operation) -> Option<WritePath> {
+    match operation {
+        Operation::Application | Operation::Room(RoomOperation::Application) => Some(WritePath::Signal),
+        Operation::Edit(_) | Operation::Room(RoomOperation::Edit(_)) => Some(WritePath::Edit),
+        Operation::React(_) | Operation::Room(RoomOperation::React(_)) => Some(WritePath::Reaction),
+        _ => operation.erases().is_none().then_some(WritePath::Message),
+    }
 }
 
 /// The content of a message, which the service stores and forwards without interpreting it.

@@ -1,7 +1,12 @@
 //! The policy of an operation of command 98. Features declare it, and
 //! [`messenger::policy`](crate::messenger::policy) finds it.
 
+mod write_paths;
+
+pub use write_paths::{Ending, Hook, Rules, WritePath};
+
 pub(crate) use Bots::{BotsToo, NoBots};
+pub(crate) use Content::{Carries, NoContent};
 pub(crate) use Fetch::{Fetchable, NoFetch};
 pub(crate) use MissingRoom::{NoSuchRoom, NotAMember};
 pub(crate) use Ordering::{Background, Exclusive, Immediate};
@@ -16,6 +21,7 @@ pub struct Policy {
     pub bots: Bots,
     pub fetch: Fetch,
     pub missing_room: MissingRoom,
+    pub content: Content,
 }
 
 impl Policy {
@@ -27,6 +33,7 @@ impl Policy {
         bots: NoBots,
         fetch: NoFetch,
         missing_room: NoSuchRoom,
+        content: NoContent,
     };
 }
 
@@ -96,4 +103,11 @@ pub enum Fetch {
 pub enum MissingRoom {
     NotAMember,
     NoSuchRoom,
+}
+
+/// Whether an operation brings anything of the caller's choice to other users.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Content {
+    NoContent,
+    Carries(WritePath),
 }

@@ -11,10 +11,12 @@ use crate::chat::Chat;
 use crate::content::allow_list;
 use crate::error::Error;
 use crate::network::Addresses;
+use crate::policy::WritePath;
 use crate::principal::Principal;
 use colleagues::Colleagues;
 use feed::PresenceFeed;
 use std::sync::Arc;
+use tim_config::ProfileField;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::presence::SessionEntry;
 use tim_node_runtime::session::Relayed;
@@ -69,7 +71,9 @@ impl Presence {
         targets: Targets,
         presence: TimPresence,
     ) -> Result<(), Error> {
-        let presence = allow_list::presence(from, matches!(targets, Targets::Named(_)).then(id), presence);
+        let mut presence =
+            allow_list::presence(from, matches!(targets, Targets::Named(_)).then(id), presence);
+        let has_text = self.check_text(from, &mut presence).await?;
         let Targets::Named(mut accounts) = targets else {
             return self.send_to_friends(&from.account, &presence, |_| true).await;
         };
@@ -83,8 +87,9 @@ impl Presence {
             are_all_known &= accounts.len() == count;
         }
         // Like a blocked sender's, an address's presence skips non-friends without an error.
-        // So does a large one.
+        // So does a large one, and a text that only a shared room would let through.
         if self.addresses.address_of(&from.account).is_some()
+            || (has_text && self.access.limits_reach_of(from))
             || presence.encode_payload(Encoding::Thrift).len() > PRESENCE_BYTES_MAX
         {
             let friends = self.accounts.friends(&from.account).await?;
@@ -100,6 +105,30 @@ impl Presence {
         self.fan_out(found, Some(&from.account), &presence).await?;
         let all_exist = are_all_known && self.accounts.records.all_exist(offline).await?;
         all_exist.then_some(()).ok_or(Error::NoSuchAccount)
+    }
+
+    /// Refuses a text that the sender may not show, and returns whether the presence has one. The login's
+    /// `resource` and `extend` are free text too, so they go only where a text may go.
+    #[crate::boxed]
+    async fn check_text(&self, from: &Principal, presence: &mut TimPresence) -> Result<bool, Error> {
+        let access = &self.access;
+        let allowed = match access.require_editable(from, ProfileField::Status) {
+            Ok(()) => access.require_moderation(from, WritePath::PresenceText).await,
+            refused => refused,
+        };
+        let has_text = presence.status.as_ref().is_some_and(|status| !status.is_empty())
+            || presence.extend.as_ref().is_some_and(|extend| !extend.is_empty())
+            || presence.extra.as_ref().is_some_and(|extra| !extra.is_empty());
+        if has_text {
+            return allowed.map(|()| true);
+        }
+        if allowed.is_err() || access.limits_reach_of(from) {
+            presence.from_tid = Some(Tid {
+                termtyp: from.address.termtyp,
+                ..Tid::of(from.account.as_str())
+            });
+        }
+        Ok(false)
     }
 
     /// Removes the accounts that do not exist for the sender's tenant, and returns whether all do.

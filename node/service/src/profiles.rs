@@ -3,13 +3,50 @@
 pub mod events;
 
 use crate::error::Error;
+use crate::principal::Principal;
 use crate::service::Service;
+use tim_config::ProfileField;
 use tim_core::id::AccountId;
 use tim_wire::{Encoding, TimUserBean, WireStruct};
 
-pub use crate::accounts::shown_profile::{attested, profile};
+pub use crate::accounts::shown_profile::{SERVER_KEYS, attested, declared_name, profile};
 
 impl Service {
+    /// [`Self::update_profile`] for a user, who may give only the fields in
+    /// `accounts.editable_profile_fields`.
+    #[crate::boxed]
+    pub async fn update_own_profile(&self, principal: &Principal, given: &TimUserBean) -> Result<(), Error> {
+        // It names every field, so that a new one does not compile without a rule.
+        let TimUserBean {
+            name,
+            nick_name,
+            birthday,
+            gender,
+            cover,
+            area,
+            create_time: _,
+            photo_tid_album,
+            extend,
+            extra,
+        } = given;
+        for (field, is_given) in [
+            (ProfileField::Name, name.is_some()),
+            (ProfileField::Nickname, nick_name.is_some()),
+            (ProfileField::Birthday, birthday.is_some()),
+            (ProfileField::Gender, gender.is_some()),
+            (ProfileField::Cover, cover.is_some()),
+            (ProfileField::Area, area.is_some()),
+            (ProfileField::Photos, photo_tid_album.is_some()),
+            (ProfileField::Extend, extend.is_some()),
+            (ProfileField::Extra, extra.is_some()),
+        ] {
+            if is_given {
+                self.access.require_editable(principal, field)?;
+            }
+        }
+        self.update_profile(&principal.account, given).await
+    }
+
     /// Replaces the fields that `given` has and keeps the others.
     #[crate::boxed]
     pub async fn update_profile(&self, account: &AccountId, given: &TimUserBean) -> Result<(), Error> {

@@ -83,7 +83,7 @@ impl Streams {
             .refuse_address(&from.account, "a streamed message")?;
         self.access.admit_chat(&from, &start.chat).await?;
         self.access.check_chat(&from.account, &start.chat)?;
-        let moderation_interval = self.moderation_interval(self.send_path.has_send_hook(&from).await?);
+        let moderation_interval = self.moderation_interval(self.access.has_send_hook(&from).await?);
         let config = self.stream_config(&start, moderation_interval.is_some())?;
         task::command(&self, &start, String::new(), false)?;
         let tenant = tenant_for(&self.runtime, &from).await?;

@@ -47,6 +47,7 @@ mod state;
 mod subject;
 mod tenants;
 mod withdrawals;
+mod write_paths;
 
 use action::{Policy, Step};
 use checker::Violation;

@@ -12,7 +12,11 @@ const SECRET: &str = "the backend and the nodes know this secret";
 
 /// Starts a cluster that accepts the backend's tokens. `more` has further sections.
 pub async fn start(nodes: usize, more: &str) -> Administered {
-    let cluster = TestCluster::prepare(nodes, &["d0", "d1"]);
+    Box::pin(start_on(TestCluster::prepare(nodes, &["d0", "d1"]), more)).await
+}
+
+/// [`start`] for a prepared cluster.
+pub async fn start_on(cluster: TestCluster, more: &str) -> Administered {
     let file = cluster.directory.path().join("jwt.secret");
     std::fs::write(&file, SECRET).unwrap();
     let jwt = format!(

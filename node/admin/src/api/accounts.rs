@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_node_service::Error;
 use tim_node_service::accounts::refuse_self_registered;
+use tim_node_service::profiles::SERVER_KEYS;
 use tim_wire::TimUserBean;
 use tim_wire::extension::profile::{DEACTIVATED, HANDLE, NAME_LOCKED};
 use utoipa::ToSchema;
@@ -69,7 +70,8 @@ pub(super) struct Password {
     temporary: Option<bool>,
 }
 
-/// An account profile. An update replaces the fields it includes and leaves the rest unchanged.
+/// An account profile. An update replaces the fields it includes and leaves the rest unchanged. It is
+/// refused if it includes a read-only field.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Profile {
@@ -127,19 +129,36 @@ pub(super) struct LoginToken {
     expires_unix_millis: i64,
 }
 
-impl From<Profile> for TimUserBean {
-    fn from(profile: Profile) -> Self {
-        Self {
-            name: profile.name,
-            nick_name: profile.nickname,
-            birthday: profile.birthday,
-            gender: profile.gender,
-            cover: profile.cover,
-            area: profile.area,
-            photo_tid_album: profile.photos,
-            extend: profile.extend,
-            ..Self::default()
+impl Profile {
+    /// Returns the fields to store. It refuses those that only the server sets.
+    pub(super) fn into_update(self) -> Result<TimUserBean, Problem> {
+        let read_only = [
+            ("bot", self.bot.is_some()),
+            ("handle", self.handle.is_some()),
+            ("nameLocked", self.name_locked.is_some()),
+            ("deactivated", self.deactivated.is_some()),
+        ];
+        if let Some((field, _)) = read_only.into_iter().find(|(_, is_given)| *is_given) {
+            let observed = "only the server sets it; leave it out. To keep users from changing their \
+                profiles, set accounts.editable_profile_fields";
+            return Err(Problem::field(field, observed));
         }
+        let mut keys = self.extend.iter().flat_map(BTreeMap::keys);
+        if let Some(key) = keys.find(|key| SERVER_KEYS.contains(&key.as_str())) {
+            let observed = format!("only the server sets the key {key}; leave it out");
+            return Err(Problem::field("extend", &observed));
+        }
+        Ok(TimUserBean {
+            name: self.name,
+            nick_name: self.nickname,
+            birthday: self.birthday,
+            gender: self.gender,
+            cover: self.cover,
+            area: self.area,
+            photo_tid_album: self.photos,
+            extend: self.extend,
+            ..TimUserBean::default()
+        })
     }
 }
 
@@ -321,7 +340,7 @@ pub(super) async fn change_profile(
     Body(given): Body<Profile>,
 ) -> Result<Json<Profile>, Problem> {
     let account = caller.account("account", &account).await?;
-    let work = operations::change_profile(Arc::clone(&caller.service), account.clone(), given.into());
+    let work = operations::change_profile(Arc::clone(&caller.service), account.clone(), given.into_update()?);
     let profile = caller.change("change_profile", Some(&account), work).await?;
     Ok(Json(profile.into()))
 }

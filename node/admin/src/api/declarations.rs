@@ -168,7 +168,7 @@ pub(super) async fn account(
     let adoption = options.adoption()?;
     let domain = options.domain.unwrap_or_default();
     let id = service.accounts.named(&name, &domain)?.id;
-    let wanted = vec![(name.clone(), profile.into())];
+    let wanted = vec![(name.clone(), profile.into_update()?)];
     let work = async move {
         let declared = service.accounts.declare(&domain, wanted, adoption).await?.pop();
         Ok(declared.ok_or_else(Problem::no_such_account)??)
@@ -210,7 +210,7 @@ pub(super) async fn accounts(
     for (name, profile) in given.accounts {
         names::check("accounts", &name)?;
         ids.push(service.accounts.named(&name, &domain)?.id);
-        wanted.push((name, body::nested::<Profile>(profile)?.into()));
+        wanted.push((name, body::nested::<Profile>(profile)?.into_update()?));
     }
     let work = async move {
         let all_names: Vec<String> = wanted.iter().map(|(name, _)| name.clone()).collect();

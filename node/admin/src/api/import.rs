@@ -15,7 +15,7 @@ use tim_core::id::AccountId;
 use tim_node_service::Service;
 use tim_node_service::accounts::LoginName;
 use tim_store::Created;
-use tim_wire::{Encoding, IdScheme, TimUserBean, WireStruct};
+use tim_wire::{Encoding, IdScheme, WireStruct};
 use utoipa::ToSchema;
 
 /// Maximum lines per call.
@@ -126,7 +126,7 @@ async fn one(service: &Service, line: &str) -> Result<(Created, AccountId), Prob
     let line: Line =
         serde_json::from_str(line).map_err(|error| Problem::field("line", &error.to_string()))?;
     let name = account_of(service, &line)?;
-    let profile = line.profile.map(TimUserBean::from);
+    let profile = line.profile.map(Profile::into_update).transpose()?;
     let profile = profile.map_or_else(Vec::new, |bean| bean.encode_payload(Encoding::Thrift).to_vec());
     let imported = service.accounts.import(&name, line.password_hash, profile);
     Ok((imported.await?, name.id))

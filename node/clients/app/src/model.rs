@@ -368,4 +368,8 @@ pub struct Profile {
     /// Whether a sign-on provider has refused the person, such as one who has left the company.
     #[cfg_attr(feature = "uniffi", uniffi(default = false))]
     pub is_deactivated: bool,
+    /// The name under which the app's backend has declared the account. It is empty unless the cluster sets
+    /// `accounts.show_declared_names`.
+    #[cfg_attr(feature = "uniffi", uniffi(default = ""))]
+    pub declared_name: String,
 }

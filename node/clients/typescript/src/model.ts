@@ -171,7 +171,9 @@ export interface Profile {
   readonly handle?: string;
   /** Set if a sign-on provider has refused the person, such as one who has left the company. */
   readonly deactivated?: boolean;
-  /** Only the server sets `tim.handle`, `tim.nameLocked` and `tim.deactivated`. */
+  /** The name under which the backend has declared the account. It needs `accounts.show_declared_names`. */
+  readonly declaredName?: string;
+  /** Only the server sets `tim.handle`, `tim.nameLocked`, `tim.declaredName` and `tim.deactivated`. */
   extend?: Record<string, string>;
   /** Unix nanoseconds. */
   readonly createtime?: Int64;
@@ -268,6 +270,7 @@ const Key = {
   Deleted: "tim.deleted",
   Handle: "tim.handle",
   Deactivated: "tim.deactivated",
+  DeclaredName: "tim.declaredName",
   Incomplete: "tim.incomplete",
 } as const;
 const EVERYONE = "*";
@@ -403,6 +406,7 @@ export const toProfile = (wire: Profile): Profile => ({
   ...(wire.extend?.[Key.Deleted] === "1" && { deleted: true }),
   ...(wire.extend?.[Key.Handle] && { handle: wire.extend[Key.Handle] }),
   ...(wire.extend?.[Key.Deactivated] && { deactivated: true }),
+  ...(wire.extend?.[Key.DeclaredName] && { declaredName: wire.extend[Key.DeclaredName] }),
 });
 
 export function toEdit(message: Message): Edit {

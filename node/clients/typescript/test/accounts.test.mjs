@@ -6,6 +6,7 @@ import { setUp } from "./fake_server.mjs";
 test("a profile has the handle and the deactivation that the server attests", () => {
   const { handle, deactivated } = toProfile({ extend: { "tim.handle": "bob@example.org", "tim.deactivated": "1" } });
   assert.deepEqual([handle, deactivated], ["bob@example.org", true]);
+  assert.equal(toProfile({ extend: { "tim.declaredName": "user-42" } }).declaredName, "user-42");
   assert.deepEqual(toProfile({ nickName: "Bob" }), { nickName: "Bob" });
 });
 

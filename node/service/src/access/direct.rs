@@ -51,7 +51,10 @@ impl AccessControl {
                 }
                 self.accounts.may_message(sender, to).await?;
             }
-            Basis::SharedRoom => self.require_members(within, sender, to).await?,
+            Basis::SharedRoom => {
+                self.require_private_messages(from)?;
+                self.require_members(within, sender, to).await?;
+            }
             Basis::Administrator => self.introduce(sender, to).await?,
         }
         Ok(true)

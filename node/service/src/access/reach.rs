@@ -2,22 +2,24 @@
 //!
 //! A user *knows* the rooms that it has ever been in, the people with whom it has a direct conversation, and
 //! the present and former members of its present rooms. A request can name nothing else, and gets the error
-//! for an ID that does not exist. A user *writes* only to friends and to the present members of its present
-//! rooms. Only administrators create these relations.
+//! for an ID that does not exist. A user *writes* only to friends and to the present members of the rooms in
+//! which it may write. Only administrators create these relations.
 
-use super::AccessControl;
 use super::tenants::names;
+use super::{AccessControl, Pace};
 use crate::chat::Chat;
 use crate::command::Command;
 use crate::error::Error;
 use crate::policy::MissingRoom;
 use crate::principal::Principal;
+use futures::future::join;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_config::Reach;
 use tim_core::conversation::{Operation, Refusal, RoomOperation};
 use tim_core::id::{AccountId, RoomId};
+use tim_node_runtime::clock;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::Receiver;
 use tim_store::Listed;
@@ -210,12 +212,12 @@ impl AccessControl {
         Ok(shared.collect())
     }
 
-    /// Fails unless two accounts are friends or share a room now.
+    /// Fails unless two accounts are friends, or share a room in which the sender may write now.
     #[crate::boxed]
     pub(super) async fn require_contact(&self, from: &AccountId, to: &AccountId) -> Result<(), Error> {
         let pair = (from.clone(), to.clone());
         if let Some(room) = self.shared_rooms.get(&pair)
-            && self.are_members(&room, &pair).await?
+            && self.refusal_in(&room, &pair).await?.is_none()
         {
             return Ok(());
         }
@@ -223,18 +225,40 @@ impl AccessControl {
             return Ok(());
         }
         let own_rooms = self.accounts.joined_rooms(from).await?.into_iter().collect();
+        let mut reason = Refusal::NotFriends;
         for room in self.listed_among(to, &own_rooms).await? {
-            if self.are_members(&room, &pair).await? {
-                self.shared_rooms.insert(pair, room);
-                return Ok(());
+            match self.refusal_in(&room, &pair).await? {
+                None => {
+                    self.shared_rooms.insert(pair, room);
+                    return Ok(());
+                }
+                Some(Refusal::NotAMember) => {}
+                Some(refusal) => reason = refusal,
             }
         }
-        Err(Refusal::NotFriends.into())
+        Err(reason.into())
     }
 
-    async fn are_members(&self, room: &RoomId, (one, other): &(AccountId, AccountId)) -> Result<bool, Error> {
-        let both = [one.clone(), other.clone()];
-        let standings = self.runtime.databases.standings(room, &both).await?;
-        Ok(standings.iter().all(|standing| standing.is_member()))
+    /// Returns why a room does not let one account write to another.
+    async fn refusal_in(
+        &self,
+        id: &RoomId,
+        (from, to): &(AccountId, AccountId),
+    ) -> Result<Option<Refusal>, Error> {
+        let (Some(room), changes) = self.open_room(Pace::Now, id).await? else {
+            return Ok(Some(Refusal::NotAMember));
+        };
+        let databases = &self.runtime.databases;
+        let (sender, recipient) = join(
+            databases.member(changes, id, from),
+            databases.member(changes, id, to),
+        )
+        .await;
+        Ok(match (sender?, recipient?) {
+            (Some(sender), Some(recipient)) if recipient.standing.is_member() => {
+                room.may_speak(&sender, clock::wall_ms()).err()
+            }
+            _ => Some(Refusal::NotAMember),
+        })
     }
 }

@@ -1,11 +1,14 @@
 //! An account's profile as others see it.
 
 use super::records::is_bot;
-use tim_core::border::account::profile::Attested;
+use tim_core::border::account::profile::{self as stored, Attested};
 use tim_store::{ADDRESS_CREDENTIAL, Account};
 use tim_wire::extension::message::BOT;
-use tim_wire::extension::profile::{DEACTIVATED, DELETED, HANDLE, NAME_LOCKED};
+use tim_wire::extension::profile::{DEACTIVATED, DECLARED_NAME, DELETED, HANDLE, NAME_LOCKED};
 use tim_wire::{Encoding, TimUserBean, WireStruct};
+
+/// The keys of `extend` that only the server sets.
+pub const SERVER_KEYS: [&str; 6] = [DELETED, DECLARED_NAME, BOT, HANDLE, NAME_LOCKED, DEACTIVATED];
 
 /// Returns the stored profile with the account's creation time. The keys that only the server sets have their
 /// true values. An unreadable profile counts as empty, so that it can be overwritten.
@@ -17,6 +20,7 @@ pub fn profile(account: &Account) -> TimUserBean {
     let flag = |is_set: bool| is_set.then(|| "1".to_owned());
     for (key, value) in [
         (DELETED, None),
+        (DECLARED_NAME, None),
         (BOT, flag(is_bot(account))),
         (HANDLE, attested.handle),
         (NAME_LOCKED, flag(attested.locked_name.is_some())),
@@ -38,4 +42,9 @@ pub fn attested(account: &Account) -> Attested {
     } else {
         Attested::of(&account.profile)
     }
+}
+
+/// Returns the name under which a backend has declared an account. An address has none, as for [`attested`].
+pub fn declared_name(account: &Account) -> Option<String> {
+    stored::declared_name(&account.profile).filter(|_| account.password_hash != ADDRESS_CREDENTIAL)
 }

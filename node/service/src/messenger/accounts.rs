@@ -6,7 +6,9 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::Requester;
 use crate::error::Error;
 use crate::fields::required;
-use crate::policy::{Exclusive, MailboxOp, NoBots, NoFetch, NoSuchRoom, Route};
+use crate::policy::{
+    Carries, Exclusive, MailboxOp, NoBots, NoContent, NoFetch, NoSuchRoom, Route, WritePath,
+};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -21,25 +23,81 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::FIND_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::FIND_ACCOUNT,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| {
             let name = required(fields.name.clone(), "name")?;
             let domain = fields.domain.clone();
             Ok(Self::Find { name, domain })
         }),
-        declare(op::MAILBOX_TOKENS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::MAILBOX_TOKENS,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| {
             let blinded = fields.mailbox.as_ref().and_then(|given| given.blinded.clone());
             let blinded = blinded.unwrap_or_default();
             Ok(Self::MailboxTokens { blinded })
         }),
-        declare(op::DELETE_ACCOUNT, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::DeleteAccount),
-        declare(op::MAILBOX_INFO, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::MailboxInfo),
-        declare(op::CREATE_MAILBOX, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .routed(Route::Mailbox(MailboxOp::Create)),
-        declare(op::PUT, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::Mailbox(MailboxOp::Put)),
-        declare(op::FETCH, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::Mailbox(MailboxOp::Fetch)),
-        declare(op::TRIM, Exclusive, NoBots, NoFetch, NoSuchRoom).routed(Route::Mailbox(MailboxOp::Trim)),
-        declare(op::DELETE_MAILBOX, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .routed(Route::Mailbox(MailboxOp::Delete)),
+        declare(
+            op::DELETE_ACCOUNT,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .routed(Route::DeleteAccount),
+        declare(
+            op::MAILBOX_INFO,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .routed(Route::MailboxInfo),
+        declare(
+            op::CREATE_MAILBOX,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .routed(Route::Mailbox(MailboxOp::Create)),
+        declare(
+            op::PUT,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Mailbox),
+        )
+        .routed(Route::Mailbox(MailboxOp::Put)),
+        declare(op::FETCH, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent)
+            .routed(Route::Mailbox(MailboxOp::Fetch)),
+        declare(op::TRIM, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent)
+            .routed(Route::Mailbox(MailboxOp::Trim)),
+        declare(
+            op::DELETE_MAILBOX,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .routed(Route::Mailbox(MailboxOp::Delete)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

@@ -10,7 +10,9 @@ use crate::attachments::{Download, ENCRYPTED, Permit, UploadBody, parse_id};
 use crate::chat::{Chat, Visibility};
 use crate::error::{AttachmentError, Error};
 use crate::fields::{Fields, invalid, required};
-use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, NotAMember};
+use crate::policy::{
+    BotsToo, Carries, Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom, NotAMember, WritePath,
+};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tim;
@@ -52,8 +54,16 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::INFO, Exclusive, BotsToo, NoFetch, NoSuchRoom).decode(|_| Ok(Self::Info)),
-        declare(op::UPLOAD, Exclusive, BotsToo, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(op::INFO, Exclusive, BotsToo, NoFetch, NoSuchRoom, NoContent).decode(|_| Ok(Self::Info)),
+        declare(
+            op::UPLOAD,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Upload),
+        )
+        .decode(|fields| {
             Ok(Self::Upload {
                 chat: fields.chat()?,
                 name: required(fields.name.clone(), "name")?,
@@ -61,9 +71,17 @@ impl Handler for Request {
                 size: size(fields)?,
             })
         }),
-        declare(op::DOWNLOAD, Exclusive, BotsToo, NoFetch, NotAMember)
+        declare(op::DOWNLOAD, Exclusive, BotsToo, NoFetch, NotAMember, NoContent)
             .decode(|fields| Ok(Self::Download(fields.chat()?, fields.mid()?))),
-        declare(op::COPY_ATTACHMENT, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::COPY_ATTACHMENT,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Forward),
+        )
+        .decode(|fields| {
             let source = fields.chat()?;
             let target = target(fields)?;
             let mid = fields.mid()?;

@@ -3,7 +3,7 @@
 //! The rest of a call's signalling is messages between clients; see `docs/clients/calls.md`.
 
 use super::operation::{Declaration, Handler, Reply, declare};
-use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use aws_lc_rs::hmac;
@@ -19,7 +19,7 @@ pub(super) struct Request;
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] =
-        &[declare(op::ICE_SERVERS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self))];
+        &[declare(op::ICE_SERVERS, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent).decode(|_| Ok(Self))];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {
         let config = &service.runtime.config.calls;

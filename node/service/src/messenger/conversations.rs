@@ -2,7 +2,7 @@
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::lists::Query;
-use crate::policy::{Background, BotsToo, Fetchable, NoSuchRoom};
+use crate::policy::{Background, BotsToo, Fetchable, NoContent, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_wire::extension::op;
@@ -16,18 +16,23 @@ pub(super) struct Request {
 }
 
 impl Handler for Request {
-    const OPERATIONS: &[Declaration<Self>] =
-        &[
-            declare(op::CONVERSATIONS, Background, BotsToo, Fetchable, NoSuchRoom).decode(|fields| {
-                Ok(Self {
-                    token: fields.token.clone(),
-                    limit: fields.limit()?,
-                    with_hidden: fields.include_hidden == Some(true),
-                    allows_partial: fields.allow_partial == Some(true),
-                    wants_short_token: fields.short_token == Some(true),
-                })
-            }),
-        ];
+    const OPERATIONS: &[Declaration<Self>] = &[declare(
+        op::CONVERSATIONS,
+        Background,
+        BotsToo,
+        Fetchable,
+        NoSuchRoom,
+        NoContent,
+    )
+    .decode(|fields| {
+        Ok(Self {
+            token: fields.token.clone(),
+            limit: fields.limit()?,
+            with_hidden: fields.include_hidden == Some(true),
+            allows_partial: fields.allow_partial == Some(true),
+            wants_short_token: fields.short_token == Some(true),
+        })
+    })];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         let query = Query {

@@ -4,7 +4,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::accounts::device_lists;
 use crate::error::Error;
 use crate::fields::required;
-use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_node_runtime::Runtime;
@@ -18,11 +18,25 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::DEVICES, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self::List)),
-        declare(op::REMOVE_DEVICE, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| required(fields.device.clone(), "device").map(Self::Remove)),
-        declare(op::DEVICE_CREDENTIAL, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .decode(|_| Ok(Self::IssueCredential)),
+        declare(op::DEVICES, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent).decode(|_| Ok(Self::List)),
+        declare(
+            op::REMOVE_DEVICE,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| required(fields.device.clone(), "device").map(Self::Remove)),
+        declare(
+            op::DEVICE_CREDENTIAL,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|_| Ok(Self::IssueCredential)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

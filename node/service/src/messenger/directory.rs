@@ -4,9 +4,10 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::account_index::Candidate;
 use crate::error::Error;
 use crate::fields::{Fields, invalid, required};
-use crate::policy::{Background, Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Background, Carries, Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom, WritePath};
 use crate::principal::Principal;
 use crate::service::Service;
+use tim_config::ProfileField;
 use tim_core::border::account::profile;
 use tim_core::id::AccountId;
 use tim_core::name_search::{Bearer, NameQuery, TEXT_BYTES_MAX, shortened};
@@ -35,15 +36,44 @@ pub(super) struct Search {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::DIRECTORY, Background, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self::Settings)),
-        declare(op::SET_UNLISTED, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| required(fields.unlisted, "unlisted").map(Self::SetUnlisted)),
-        declare(op::SEARCH_PEOPLE, Background, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| Search::decode(Bearer::Person, fields).map(Self::Search)),
-        declare(op::SEARCH_ROOMS, Background, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| Search::decode(Bearer::Room, fields).map(Self::Search)),
-        declare(op::WATCH_PRESENCE, Background, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| watched(fields).map(Self::WatchPresence)),
+        declare(op::DIRECTORY, Background, NoBots, NoFetch, NoSuchRoom, NoContent)
+            .decode(|_| Ok(Self::Settings)),
+        declare(
+            op::SET_UNLISTED,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Profile),
+        )
+        .decode(|fields| required(fields.unlisted, "unlisted").map(Self::SetUnlisted)),
+        declare(
+            op::SEARCH_PEOPLE,
+            Background,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| Search::decode(Bearer::Person, fields).map(Self::Search)),
+        declare(
+            op::SEARCH_ROOMS,
+            Background,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| Search::decode(Bearer::Room, fields).map(Self::Search)),
+        declare(
+            op::WATCH_PRESENCE,
+            Background,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| watched(fields).map(Self::WatchPresence)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
@@ -98,6 +128,9 @@ async fn set_unlisted(service: &Service, principal: &Principal, unlisted: bool) 
     service
         .accounts
         .refuse_address(&principal.account, "changing a directory listing")?;
+    service
+        .access
+        .require_editable(principal, ProfileField::Unlisted)?;
     let change = profile::listing(unlisted);
     match service
         .runtime

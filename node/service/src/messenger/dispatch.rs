@@ -8,7 +8,7 @@ use super::{
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
 use crate::mailboxes;
-use crate::policy::{Policy, Route};
+use crate::policy::{Carries, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
 use futures::future::BoxFuture;
@@ -99,7 +99,10 @@ impl Service {
         bytes_max: usize,
     ) -> Result<TimResponse, Error> {
         let Policy {
-            route, missing_room, ..
+            route,
+            missing_room,
+            content,
+            ..
         } = policy(&request.op);
         if let Route::MailboxInfo | Route::Mailbox(_) = route {
             return Err(mailboxes::logged_in());
@@ -119,6 +122,9 @@ impl Service {
             self.access
                 .check_reach_of_request(principal, &request, missing_room)
                 .await?;
+        }
+        if let Carries(path) = content {
+            self.access.require_moderation(principal, path).await?;
         }
         let mut response = running.await?;
         response.id = Some(request.id);

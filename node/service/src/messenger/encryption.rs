@@ -10,7 +10,9 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::listing::list_own;
 use crate::network::Part;
-use crate::policy::{BotsToo, Exclusive, Fetchable, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{
+    BotsToo, Carries, Exclusive, Fetchable, NoBots, NoContent, NoFetch, NoSuchRoom, WritePath,
+};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -48,29 +50,59 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::KEYS, Exclusive, NoBots, Fetchable, NoSuchRoom).decode(|_| Ok(Self::Keys)),
-        declare(op::PUT_KEYS, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| input::keys_update(fields).map(Self::PutKeys)),
-        declare(op::RECORDS, Exclusive, NoBots, Fetchable, NoSuchRoom)
+        declare(op::KEYS, Exclusive, NoBots, Fetchable, NoSuchRoom, NoContent).decode(|_| Ok(Self::Keys)),
+        declare(
+            op::PUT_KEYS,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::KeyRecord),
+        )
+        .decode(|fields| input::keys_update(fields).map(Self::PutKeys)),
+        declare(op::RECORDS, Exclusive, NoBots, Fetchable, NoSuchRoom, NoContent)
             .decode(|fields| input::accounts(fields).map(Self::Records)),
-        declare(op::ENCRYPT, Exclusive, NoBots, NoFetch, NoSuchRoom)
+        declare(op::ENCRYPT, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent)
             .decode(|fields| fields.chat().map(Self::Encrypt)),
         // The SDKs of bots check with it that a conversation is not encrypted.
-        declare(op::CONVERSATION_KEYS, Exclusive, BotsToo, Fetchable, NoSuchRoom)
-            .decode(|fields| fields.chat().map(Self::ConversationKeys)),
-        declare(op::PUT_MEMBER_LIST, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::CONVERSATION_KEYS,
+            Exclusive,
+            BotsToo,
+            Fetchable,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| fields.chat().map(Self::ConversationKeys)),
+        declare(
+            op::PUT_MEMBER_LIST,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::MemberList),
+        )
+        .decode(|fields| {
             let room = fields.room()?;
             let list = input::member_list(fields)?;
             let epoch = input::epoch(fields)?;
             Ok(Self::PutMemberList { room, list, epoch })
         }),
-        declare(op::PUT_GRANTS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::PUT_GRANTS,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Grants),
+        )
+        .decode(|fields| {
             let chat = fields.chat()?;
             let grants = input::grants(fields)?;
             let epoch = input::epoch(fields)?;
             Ok(Self::PutGrants { chat, grants, epoch })
         }),
-        declare(op::GRANTS, Exclusive, NoBots, Fetchable, NoSuchRoom)
+        declare(op::GRANTS, Exclusive, NoBots, Fetchable, NoSuchRoom, NoContent)
             .decode(|fields| Ok(Self::Grants(fields.chat()?, input::sessions(fields)?))),
     ];
 
@@ -112,6 +144,16 @@ impl Service {
     /// Stores the caller's keys and returns their token, once every conversation that needs a new key epoch
     /// has one.
     async fn put_keys(&self, account: &AccountId, update: &KeysUpdate) -> Result<String, Error> {
+        // An account with keys may have encrypted conversations, and an address needs keys.
+        if let Err(refusal) = self.access.require_encryption()
+            && !self.runtime.ids.has_addresses()
+        {
+            self.runtime
+                .databases
+                .account_keys(account)
+                .await?
+                .ok_or(refusal)?;
+        }
         if update.rekey {
             self.budgets.admit_rekey(account).await?;
         }
@@ -168,6 +210,16 @@ impl Service {
         }
         let operations = (Operation::Encrypt, RoomOperation::Encrypt);
         let draft = self.key_draft(principal, chat, operations, Bytes::new()).await?;
+        if let Err(refusal) = self.access.require_encryption() {
+            let epoch = self
+                .runtime
+                .databases
+                .key_epoch(&draft.submission.conversation)
+                .await?;
+            if epoch == 0 {
+                return Err(refusal);
+            }
+        }
         let parties = [principal.account.clone(), draft.submission.peer.clone()];
         let records = self.runtime.databases.key_records(&parties).await?;
         for (record, party) in records.iter().zip(["the caller", "the peer"]) {

@@ -4,7 +4,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::{Chat, PAGE_MESSAGES_MAX};
 use crate::fields::invalid;
 use crate::history::item::{RESPONSE_OVERHEAD_BYTES, encoded_bytes, items};
-use crate::policy::{Background, BotsToo, Fetchable, NotAMember};
+use crate::policy::{Background, BotsToo, Fetchable, NoContent, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_core::id::{AccountId, Mid};
@@ -21,7 +21,7 @@ pub(super) struct Request {
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] =
         &[
-            declare(op::HISTORY, Background, BotsToo, Fetchable, NotAMember).decode(|fields| {
+            declare(op::HISTORY, Background, BotsToo, Fetchable, NotAMember, NoContent).decode(|fields| {
                 let chat = fields.chat()?;
                 let limit = fields.limit()?;
                 let range = match (fields.after, fields.optional_mid()?) {

@@ -12,7 +12,7 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
 use crate::listing::list_room;
-use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{BotsToo, Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::send::rooms::notice;
 use crate::service::Service;
@@ -89,11 +89,25 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::ACCEPT_INVITATION, Exclusive, BotsToo, NoFetch, NoSuchRoom)
-            .decode(|fields| fields.room().map(Self::Accept)),
-        declare(op::DECLINE_INVITATION, Exclusive, BotsToo, NoFetch, NoSuchRoom)
-            .decode(|fields| fields.room().map(Self::Decline)),
-        declare(op::INVITATIONS, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::ACCEPT_INVITATION,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| fields.room().map(Self::Accept)),
+        declare(
+            op::DECLINE_INVITATION,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| fields.room().map(Self::Decline)),
+        declare(op::INVITATIONS, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent).decode(|fields| {
             let room = fields.room()?;
             let limit = fields.limit()?;
             let after = match fields.token.as_deref() {
@@ -102,18 +116,38 @@ impl Handler for Request {
             };
             Ok(Self::List { room, after, limit })
         }),
-        declare(op::CREATE_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(op::CREATE_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent).decode(|fields| {
             let room = fields.room()?;
             let seconds = required(fields.seconds, "seconds")?;
             Ok(Self::CreateLink { room, seconds })
         }),
-        declare(op::REVOKE_LINKS, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| fields.room().map(Self::RevokeLinks)),
-        declare(op::JOIN_BY_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .decode(|fields| required(fields.token.clone(), "token").map(|token| Self::JoinByLink { token })),
-        declare(op::PREVIEW_LINK, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
-            required(fields.token.clone(), "token").map(|token| Self::PreviewLink { token })
-        }),
+        declare(
+            op::REVOKE_LINKS,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| fields.room().map(Self::RevokeLinks)),
+        declare(
+            op::JOIN_BY_LINK,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| required(fields.token.clone(), "token").map(|token| Self::JoinByLink { token })),
+        declare(
+            op::PREVIEW_LINK,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| required(fields.token.clone(), "token").map(|token| Self::PreviewLink { token })),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {

@@ -6,7 +6,7 @@ use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
-use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::send::mention_rule::requested_rule;
 use crate::send::reactions::{is_removed, reaction_of};
@@ -44,14 +44,22 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::MUTE_MEMBER, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(op::MUTE_MEMBER, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent).decode(|fields| {
             Ok(Self::Mute {
                 room: fields.room()?,
                 member: tim::account(fields.ids, fields.account.as_deref(), "request.account")?,
                 seconds: required(fields.seconds, "seconds")?,
             })
         }),
-        declare(op::CONFIGURE_ROOM, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::CONFIGURE_ROOM,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| {
             let change = RoomConfiguration {
                 closed: fields.closed,
                 history_hidden: fields.history_hidden,
@@ -64,7 +72,15 @@ impl Handler for Request {
                 requested_rule(fields.mention_everyone.as_ref(), fields.extend.as_ref())?,
             ))
         }),
-        declare(op::REMOVE_REACTION, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::REMOVE_REACTION,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| {
             let room = fields.room()?;
             let mid = fields.mid()?;
             let author = tim::account(fields.ids, fields.account.as_deref(), "request.account")?;

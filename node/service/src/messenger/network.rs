@@ -5,7 +5,7 @@ use crate::command::Command;
 use crate::error::Error;
 use crate::fields::{invalid, required};
 use crate::network::{OutboxRequest, Settings};
-use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -40,13 +40,28 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom)
+        declare(op::NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent)
             .guarded(require_network, |_| Ok(Self::Status)),
-        declare(op::FIND_ADDRESS, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .guarded(require_network, |fields| {
-                required(fields.peer.clone(), "peer").map(|address| Self::Find { address })
-            }),
-        declare(op::JOIN_NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_owner, |fields| {
+        declare(
+            op::FIND_ADDRESS,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .guarded(require_network, |fields| {
+            required(fields.peer.clone(), "peer").map(|address| Self::Find { address })
+        }),
+        declare(
+            op::JOIN_NETWORK,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .guarded(require_owner, |fields| {
             let room = |text: &str| RoomName::of(&RoomId::new(text).ok()?);
             Ok(Self::Join {
                 record: required(fields.record.clone(), "record")?,
@@ -59,18 +74,48 @@ impl Handler for Request {
                 settings: fields.settings.as_deref().map(Settings::parse).transpose()?,
             })
         }),
-        declare(op::LEAVE_NETWORK, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_owner, |fields| {
+        declare(
+            op::LEAVE_NETWORK,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .guarded(require_owner, |fields| {
             required(fields.record.clone(), "record").map(|record| Self::Leave { record })
         }),
-        declare(op::ADDRESS_TOKEN, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .guarded(require_owner, |_| Ok(Self::Token)),
-        declare(op::STANDBY_CREDENTIAL, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .guarded(require_network, |_| Ok(Self::StandbyCredential)),
-        declare(op::CONTINUE_ROOM, Exclusive, NoBots, NoFetch, NoSuchRoom)
-            .guarded(require_network, |fields| fields.room().map(Self::ContinueRoom)),
-        declare(op::OUTBOX, Exclusive, NoBots, NoFetch, NoSuchRoom).guarded(require_network, |fields| {
-            OutboxRequest::decode(fields).map(Self::Outbox)
-        }),
+        declare(
+            op::ADDRESS_TOKEN,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .guarded(require_owner, |_| Ok(Self::Token)),
+        declare(
+            op::STANDBY_CREDENTIAL,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .guarded(require_network, |_| Ok(Self::StandbyCredential)),
+        declare(
+            op::CONTINUE_ROOM,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .guarded(require_network, |fields| fields.room().map(Self::ContinueRoom)),
+        declare(op::OUTBOX, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent)
+            .guarded(require_network, |fields| {
+                OutboxRequest::decode(fields).map(Self::Outbox)
+            }),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::fields::Fields;
-use crate::policy::{Bots, Fetch, MissingRoom, Ordering, Policy, Route};
+use crate::policy::{Bots, Content, Fetch, MissingRoom, Ordering, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_wire::extension::TimResponse;
@@ -46,6 +46,7 @@ pub(super) const fn declare(
     bots: Bots,
     fetch: Fetch,
     missing_room: MissingRoom,
+    content: Content,
 ) -> Unrouted {
     Unrouted(Policy {
         name,
@@ -54,6 +55,7 @@ pub(super) const fn declare(
         bots,
         fetch,
         missing_room,
+        content,
     })
 }
 

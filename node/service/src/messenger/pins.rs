@@ -6,7 +6,9 @@ use crate::chat::{Chat, Visibility};
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
-use crate::policy::{BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, NotAMember};
+use crate::policy::{
+    BotsToo, Carries, Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom, NotAMember, WritePath,
+};
 use crate::principal::Principal;
 use crate::service::Service;
 use futures::future::join;
@@ -21,12 +23,20 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::PIN_MESSAGE, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::PIN_MESSAGE,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Pin),
+        )
+        .decode(|fields| {
             let mid = fields.mid()?;
             let pinned = required(fields.pinned, "pinned")?;
             Ok(Self::Change(fields.chat()?, PinChange { mid, pinned }))
         }),
-        declare(op::PINS, Exclusive, BotsToo, NoFetch, NotAMember).decode(|fields| {
+        declare(op::PINS, Exclusive, BotsToo, NoFetch, NotAMember, NoContent).decode(|fields| {
             let before = fields.optional_mid()?;
             let chat = fields.chat()?;
             Ok(Self::List { chat, before })

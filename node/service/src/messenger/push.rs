@@ -3,7 +3,7 @@
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::error::Error;
 use crate::fields::required;
-use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::tenants::settings::tenant_of;
@@ -21,12 +21,28 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::REGISTER_PUSH, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::REGISTER_PUSH,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| {
             let provider = required(fields.provider.clone(), "provider")?;
             let address = required(fields.address.clone(), "address")?;
             Ok(Self::Register { provider, address })
         }),
-        declare(op::UNREGISTER_PUSH, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(|_| Ok(Self::Unregister)),
+        declare(
+            op::UNREGISTER_PUSH,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|_| Ok(Self::Unregister)),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, _: usize) -> Reply {

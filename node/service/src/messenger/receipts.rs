@@ -5,7 +5,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::access::Pace;
 use crate::chat::Chat;
 use crate::error::Error;
-use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoFetch, NotAMember};
+use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoContent, NoFetch, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
@@ -36,15 +36,15 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::READ, Background, BotsToo, NoFetch, NotAMember)
+        declare(op::READ, Background, BotsToo, NoFetch, NotAMember, NoContent)
             .decode(|fields| Ok(Self::Read(fields.chat()?, fields.mid()?))),
-        declare(op::RECEIPTS, Background, BotsToo, NoFetch, NotAMember).decode(|fields| {
+        declare(op::RECEIPTS, Background, BotsToo, NoFetch, NotAMember, NoContent).decode(|fields| {
             let limit = fields.limit()?;
             let chat = fields.chat()?;
             let token = fields.token.clone();
             Ok(Self::Receipts { chat, token, limit })
         }),
-        declare(op::PREFERENCES, Exclusive, NoBots, NoFetch, NotAMember).decode(|fields| {
+        declare(op::PREFERENCES, Exclusive, NoBots, NoFetch, NotAMember, NoContent).decode(|fields| {
             let change = MemberStateChange {
                 pinned: fields.pinned,
                 muted: fields.muted,
@@ -53,10 +53,17 @@ impl Handler for Request {
             };
             Ok(Self::Preferences(fields.chat()?, change))
         }),
-        declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember)
+        declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember, NoContent)
             .decode(|fields| Ok(Self::Hide(fields.chat()?, fields.optional_mid()?))),
-        declare(op::CLEAR_HISTORY, Exclusive, NoBots, NoFetch, NotAMember)
-            .decode(|fields| Ok(Self::Clear(fields.chat()?, fields.mid()?))),
+        declare(
+            op::CLEAR_HISTORY,
+            Exclusive,
+            NoBots,
+            NoFetch,
+            NotAMember,
+            NoContent,
+        )
+        .decode(|fields| Ok(Self::Clear(fields.chat()?, fields.mid()?))),
     ];
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {

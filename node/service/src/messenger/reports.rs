@@ -8,7 +8,7 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::error::{Error, Limit};
 use crate::fields::{Fields, invalid, required};
-use crate::policy::{Exclusive, NoBots, NoFetch, NoSuchRoom};
+use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
 use bytes::Bytes;
@@ -74,7 +74,7 @@ fn decode(fields: &Fields<'_>) -> Result<Request, Error> {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] =
-        &[declare(op::REPORT, Exclusive, NoBots, NoFetch, NoSuchRoom).decode(decode)];
+        &[declare(op::REPORT, Exclusive, NoBots, NoFetch, NoSuchRoom, NoContent).decode(decode)];
 
     async fn run(self, service: &Service, principal: &Principal, _bytes_max: usize) -> Reply {
         let (report, with_file) = service.compose_report(&principal.account, self).await?;

@@ -3,7 +3,7 @@
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
 use crate::fields::required;
-use crate::policy::{Background, BotsToo, NoBots, NoFetch, NotAMember};
+use crate::policy::{Background, BotsToo, NoBots, NoContent, NoFetch, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_wire::extension::op;
@@ -19,7 +19,7 @@ pub(super) struct Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::SEARCH, Background, BotsToo, NoFetch, NotAMember).decode(|fields| {
+        declare(op::SEARCH, Background, BotsToo, NoFetch, NotAMember, NoContent).decode(|fields| {
             let is_named = fields.peer.is_some() || fields.room.is_some();
             Ok(Self {
                 chat: is_named.then(|| fields.chat()).transpose()?,
@@ -28,7 +28,7 @@ impl Handler for Request {
                 limit: fields.limit()?,
             })
         }),
-        declare(op::MENTIONS, Background, NoBots, NoFetch, NotAMember).decode(|fields| {
+        declare(op::MENTIONS, Background, NoBots, NoFetch, NotAMember, NoContent).decode(|fields| {
             let is_named = fields.peer.is_some() || fields.room.is_some();
             Ok(Self {
                 chat: is_named.then(|| fields.chat()).transpose()?,

@@ -3,7 +3,10 @@
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::chat::Chat;
-use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoFetch, NoSuchRoom, Route, StreamStep};
+use crate::policy::{
+    Background, BotsToo, Carries, Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom, Route, StreamStep,
+    WritePath,
+};
 use crate::principal::Principal;
 use crate::service::Service;
 use crate::streamed::input;
@@ -19,15 +22,51 @@ pub(super) struct Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::START_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
-            .routed(Route::Stream(StreamStep::Start)),
-        declare(op::APPEND_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
-            .routed(Route::Stream(StreamStep::Append)),
-        declare(op::FINISH_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
-            .routed(Route::Stream(StreamStep::Finish)),
-        declare(op::ABORT_MESSAGE, Exclusive, BotsToo, NoFetch, NoSuchRoom)
-            .routed(Route::Stream(StreamStep::Abort)),
-        declare(op::STOP_MESSAGE, Background, NoBots, NoFetch, NoSuchRoom).decode(|fields| {
+        declare(
+            op::START_MESSAGE,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Streamed),
+        )
+        .routed(Route::Stream(StreamStep::Start)),
+        declare(
+            op::APPEND_MESSAGE,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Streamed),
+        )
+        .routed(Route::Stream(StreamStep::Append)),
+        declare(
+            op::FINISH_MESSAGE,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            Carries(WritePath::Streamed),
+        )
+        .routed(Route::Stream(StreamStep::Finish)),
+        declare(
+            op::ABORT_MESSAGE,
+            Exclusive,
+            BotsToo,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .routed(Route::Stream(StreamStep::Abort)),
+        declare(
+            op::STOP_MESSAGE,
+            Background,
+            NoBots,
+            NoFetch,
+            NoSuchRoom,
+            NoContent,
+        )
+        .decode(|fields| {
             Ok(Self {
                 chat: fields.chat()?,
                 writer: tim::account(fields.ids, fields.account.as_deref(), "request.account")?,

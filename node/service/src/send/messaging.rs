@@ -61,6 +61,8 @@ impl SendPath {
             Operation::Burn(mid) if !from.is_administered => Some(mid),
             _ => None,
         };
+        // An author can erase a private message also after such messages have been turned off.
+        let within = within.filter(|_| !erases_own || self.runtime.config.rooms.private_messages);
         let vouched = if *to == from.account {
             list_own(&self.runtime.databases, to).await?;
             true

@@ -138,13 +138,6 @@ fn refusal(reason: &str) -> Error {
 }
 
 impl SendPath {
-    /// Returns whether a send hook sees a principal's messages.
-    #[crate::boxed]
-    pub(crate) async fn has_send_hook(&self, principal: &Principal) -> Result<bool, Error> {
-        let tenant = tenant_for(&self.runtime, principal).await?;
-        Ok(self.send_hooks.of(tenant.as_ref()).is_some())
-    }
-
     /// Like [`Self::call_send_hook`], for a request whose task does nothing else meanwhile.
     pub(super) async fn await_send_hook(&self, unmoderated: Box<Unmoderated>) -> Result<Draft, Error> {
         let since = Instant::now();

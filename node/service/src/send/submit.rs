@@ -67,6 +67,9 @@ impl SendPath {
         if self.access.limits_reach_of(principal) {
             self.access.check_reach_of_command(principal, &command).await?;
         }
+        if let Some(path) = command.write_path() {
+            self.access.require_moderation(principal, path).await?;
+        }
         let mut bot = None;
         if principal.is_administered {
             self.accounts.require(&principal.account).await?;

@@ -56,7 +56,7 @@ pub(super) async fn find(
     let config = &runtime.config.streamed_messages;
     let has_pieces = config.unmoderated_pieces
         || config.moderation_interval_millis > 0
-        || !streams.send_path.has_send_hook(from).await?;
+        || !streams.access.has_send_hook(from).await?;
     // Read first, so that a change during the other reads shows in the next poll.
     let state = runtime
         .databases

@@ -1,6 +1,6 @@
 //! Accounts and passwords.
 
-use crate::{JsonWebTokens, LoadError, LoginCallback, Provider, UserDatabase, Users};
+use crate::{JsonWebTokens, LoadError, LoginCallback, ProfileField, Provider, UserDatabase, Users};
 use serde::{Deserialize, Serialize};
 
 /// Section `[accounts]`: account IDs and authentication.
@@ -41,6 +41,18 @@ pub struct Accounts {
     /// friend requests. They see and message only the members of their rooms, and the friends that the admin
     /// API has added. With `everyone`, only the other settings restrict them.
     pub reach: Reach,
+    /// What users may change about themselves: `name`, `nickname`, `birthday`, `gender`, `cover`, `area`,
+    /// `photos`, `extend`, `extra`, `unlisted` (their listing in the directory) and `status` (the text of
+    /// their presence). A request with another field is refused. The admin APIs change every field.
+    pub editable_profile_fields: Vec<ProfileField>,
+    /// Shows the name under which a backend has declared an account to the users who can read its profile.
+    pub show_declared_names: bool,
+    /// Allows users to set up end-to-end encryption, and to encrypt conversations. Existing keys and
+    /// encrypted conversations keep working without it, as do federated addresses.
+    pub allow_encryption: bool,
+    /// Allows users to send content that a configured send hook does not see: transient messages, big data,
+    /// the text of a presence, and the details of a room. It has no effect without a hook.
+    pub allow_unmoderated_content: bool,
     /// Allows clients to log in with a password.
     pub password_login: bool,
     /// Allows users to delete their own accounts, after confirming their password.
@@ -178,6 +190,10 @@ impl Default for Accounts {
             local_registration: false,
             allow_non_friend_messages: false,
             reach: Reach::default(),
+            editable_profile_fields: ProfileField::ALL.to_vec(),
+            show_declared_names: false,
+            allow_encryption: true,
+            allow_unmoderated_content: true,
             password_login: true,
             self_deletion: true,
             erase_others_messages: true,

@@ -1,9 +1,9 @@
-//! Invitations to rooms.
+//! What members can do through a room.
 
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[rooms]`: invitations.
+/// Section `[rooms]`: invitations, and messages between members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
@@ -14,6 +14,9 @@ pub struct Rooms {
     pub invitations_need_consent: bool,
     /// Maximum unanswered invitations per invited account. Further ones fail with 4111.
     pub open_invitations_max: u32,
+    /// Allows a member to write privately to another, with a direct message that names their room. The admin
+    /// APIs always can.
+    pub private_messages: bool,
 }
 
 impl Default for Rooms {
@@ -21,6 +24,7 @@ impl Default for Rooms {
         Self {
             invitations_need_consent: true,
             open_invitations_max: 100,
+            private_messages: true,
         }
     }
 }

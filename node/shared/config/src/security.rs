@@ -30,7 +30,9 @@ limits.stored_bytes_per_account_max = 268435456 # 256 MiB
 
 /// Like [`PUBLIC`], it holds no key that account IDs depend on.
 const APP: &str = r#"
-accounts.allow_non_friend_messages = true
+accounts.allow_encryption = false
+accounts.allow_unmoderated_content = false
+accounts.editable_profile_fields = []
 accounts.find_by_name = false
 accounts.jwt.create_accounts = false
 accounts.password_login = false
@@ -38,6 +40,7 @@ accounts.reach = "assigned"
 accounts.registration = "closed"
 accounts.self_deletion = false
 mailboxes.enabled = false
+rooms.private_messages = false
 sessions.commands_off = [22, 94, 97] # virtual rooms, which anyone with the ID can join
 storage.pack_after_days = 30
 webhooks.include_names = true

@@ -78,6 +78,8 @@ pub mod profile {
     pub const NAME_LOCKED: &str = "tim.nameLocked";
     /// Key of `extend`, set by the server: the person has lost access to the account.
     pub const DEACTIVATED: &str = "tim.deactivated";
+    /// Key of `extend`, set by the server: the name under which a backend has declared the account.
+    pub const DECLARED_NAME: &str = "tim.declaredName";
 }
 
 pub mod room {

@@ -1,4 +1,5 @@
-//! The rules of `security.profile = "app"`: users reach only what the backend has given them.
+//! The rules of `security.profile = "app"` with direct messages: users reach only what the backend has given
+//! them.
 //!
 //! A seeded backend changes rooms and friendships. After each change, every user tries to write to every
 //! other and to read its profile, and must succeed exactly if the model allows it. The sweep in
@@ -92,7 +93,8 @@ async fn change(it: &Administered, model: &mut Model, random: &mut StdRng) {
 
 /// Returns the combinations of `may_see` and `may_write` that have occurred.
 async fn run(seed: u64) -> BTreeSet<(bool, bool)> {
-    let it = backend::start(1, backend::APP_PROFILE).await;
+    let direct_messages = "[accounts]\nallow_non_friend_messages = true\n";
+    let it = backend::start(1, &[backend::APP_PROFILE, direct_messages].concat()).await;
     let mut ids = Vec::new();
     let mut clients = Vec::new();
     for user in 0..USERS {

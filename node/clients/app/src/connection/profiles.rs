@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tim_client::Event;
 use tim_client::wire::TimUserBean;
-use tim_client::wire::extension::profile::{DEACTIVATED, HANDLE};
+use tim_client::wire::extension::profile::{DEACTIVATED, DECLARED_NAME, HANDLE};
 
 use super::{Link, retry};
 use crate::state::State;
@@ -67,6 +67,7 @@ fn profile(account: String, bean: TimUserBean) -> Profile {
     Profile {
         account,
         handle: attested(HANDLE).unwrap_or_default(),
+        declared_name: attested(DECLARED_NAME).unwrap_or_default(),
         is_deactivated: attested(DEACTIVATED).is_some(),
         is_bot: bean.is_bot(),
         is_deleted: bean.is_deleted(),

@@ -82,7 +82,7 @@ pub(crate) fn judge(
         RoomOperation::Encrypt => of.encrypt(),
         RoomOperation::Rekey => Ok(Step::of(EntryKind::Unannounced)),
         RoomOperation::Grants => of.speak(EntryKind::Unannounced),
-        RoomOperation::MemberList => of.by_founder().map(|()| Step::of(EntryKind::Unannounced)),
+        RoomOperation::MemberList => of.publish_member_list(),
         RoomOperation::Pin => of.pin(),
         RoomOperation::Unreact(_) => of.by_target().unreact(),
         RoomOperation::Admit => of.admit_as_said(),
@@ -224,6 +224,12 @@ impl Operation<'_> {
 
     fn pin(&self) -> Result<Step, Refusal> {
         self.by_moderator()?;
+        self.may_publish()?;
+        Ok(Step::of(EntryKind::Unannounced))
+    }
+
+    fn publish_member_list(&self) -> Result<Step, Refusal> {
+        self.by_founder()?;
         self.may_publish()?;
         Ok(Step::of(EntryKind::Unannounced))
     }

@@ -131,9 +131,9 @@ impl Room {
         }
     }
 
-    /// Checks that an account may change what others see apart from messages: the room's details, its pins
-    /// and its links, and the text of a notice. A closing by a leader does not prevent that, because any
-    /// leader can undo it.
+    /// Checks that an account may change what others see apart from messages: the room's details, its pins,
+    /// its links and its signed member list, and the text of a notice. A closing by a leader does not prevent
+    /// that, because any leader can undo it.
     ///
     /// # Errors
     /// [`Refusal::RoomClosed`] or [`Refusal::Muted`], in that order.

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_node_service::network::Part;
-use tim_node_service::profiles::profile;
+use tim_node_service::profiles::{declared_name, profile};
 use tim_node_service::{Error, Service};
 use tim_store::{Account, AccountRow};
-use tim_wire::extension::profile::{DEACTIVATED, DELETED};
+use tim_wire::extension::profile::{DEACTIVATED, DECLARED_NAME, DELETED};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, ErrorCode, TimAck, TimNodes, TimUserBean};
 
@@ -76,11 +76,14 @@ impl Subject for Profiles {
             service.addresses.refresh(&ids, Part::Profile).await?;
             let found = service.runtime.databases.find_accounts(&ids).await?;
             let banned = service.accounts.providers.deactivated_by_ban(&found).await?;
+            let shows_names = service.runtime.config.accounts.show_declared_names;
             let mut told = Vec::new();
             let mut missing = Vec::new();
             for (id, row) in ids.into_iter().zip(found) {
                 match row {
-                    AccountRow::There(account) => told.push(shown(&account, banned.contains(&id))),
+                    AccountRow::There(account) => {
+                        told.push(shown(&account, banned.contains(&id), shows_names))
+                    }
                     AccountRow::Deleted => told.push(deleted(&id)),
                     AccountRow::Missing => missing.push(id),
                 }
@@ -107,8 +110,13 @@ impl Subject for Profiles {
     }
 }
 
-fn shown(account: &Account, is_banned: bool) -> Found<TimUserBean> {
+fn shown(account: &Account, is_banned: bool, shows_name: bool) -> Found<TimUserBean> {
     let mut bean = profile(account);
+    if shows_name && let Some(name) = declared_name(account) {
+        bean.extend
+            .get_or_insert_default()
+            .insert(DECLARED_NAME.to_owned(), name);
+    }
     if is_banned {
         bean.extend
             .get_or_insert_default()
@@ -163,7 +171,7 @@ fn change(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
     };
     connection.call(
         "changeProfile",
-        |service, principal| async move { service.update_profile(&principal.account, &given).await },
+        |service, principal| async move { service.update_own_profile(&principal, &given).await },
         |connection, changed| match changed {
             Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),
             Ok(()) => {

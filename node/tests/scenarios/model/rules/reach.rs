@@ -26,7 +26,7 @@ impl Model {
     /// Whether a direct message that names no room is allowed.
     pub(super) fn may_message(&self, user: User, peer: User) -> bool {
         let mut rooms = self.rooms.iter();
-        let shares_room = rooms.any(|room| room.members.contains(&user) && room.members.contains(&peer));
+        let shares_room = rooms.any(|room| room.may_speak(user) && room.members.contains(&peer));
         self.are_friends(user, peer)
             || (self.policy == Policy::Assigned && shares_room && !self.blocks(peer, user))
     }

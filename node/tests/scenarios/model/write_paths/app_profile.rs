@@ -1,0 +1,168 @@
+//! What the profile `app` keeps from users, and the setting that allows each.
+
+use super::world::World;
+use crate::model::hook;
+use crate::support::administered::Administered;
+use crate::support::{TestCluster, backend};
+use serde_json::{Value, json};
+
+const FIELDS: &str = "accounts.editable_profile_fields";
+const UNMODERATED: &str = "accounts.allow_unmoderated_content";
+const KEYS: &str = r#"{"record":"AA==","vault":"AA=="}"#;
+
+/// The setting that a refusal names, and the request.
+const REFUSED: &[(&str, &str, &str)] = &[
+    (
+        FIELDS,
+        "42",
+        r#"{"ntype":6,"usermap":{"$writer":{"nickName":"Support"}}}"#,
+    ),
+    (
+        FIELDS,
+        "42",
+        r#"{"ntype":6,"usermap":{"$writer":{"cover":"picture"}}}"#,
+    ),
+    (FIELDS, "setUnlisted", r#"{"unlisted":true}"#),
+    (FIELDS, "19", r#"{"status":"$text"}"#),
+    (
+        "backend",
+        "90",
+        r#"{"msType":2,"odType":1,"toTid":{"node":"$reader"},"dataString":"$text"}"#,
+    ),
+    (
+        "rooms.private_messages",
+        "90",
+        r#"{"msType":2,"odType":1,"toTid":{"node":"$reader"},"roomTid":{"node":"$room"},"dataString":"$text"}"#,
+    ),
+    (
+        UNMODERATED,
+        "90",
+        r#"{"msType":3,"odType":5,"roomTid":{"node":"$room"},"dataString":"$text"}"#,
+    ),
+    (UNMODERATED, "95", "$third|$text"),
+    (
+        UNMODERATED,
+        "42",
+        r#"{"ntype":7,"roommap":{"$room":{"topic":"$text"}}}"#,
+    ),
+    ("accounts.allow_encryption", "putKeys", KEYS),
+];
+
+const ALLOWING: &str = "[rooms]\nprivate_messages = true\n[accounts]\nallow_non_friend_messages = true\n\
+    allow_encryption = true\nallow_unmoderated_content = true\nshow_declared_names = true\n\
+    editable_profile_fields = [\"nickname\", \"cover\", \"unlisted\", \"status\"]\n";
+
+#[tim_macros::boxed]
+async fn start(settings: &str) -> Administered {
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let secret = cluster.directory.path().join("storage.key");
+    let port = hook::start().await;
+    let hook = format!("[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}\n");
+    Box::pin(backend::start_on(
+        cluster,
+        &[backend::APP_PROFILE, &hook, settings].concat(),
+    ))
+    .await
+}
+
+/// The writer has founded a room with the reader, and is a friend of the third account.
+#[tim_macros::boxed]
+async fn world(it: &Administered) -> World<'_> {
+    let mut world = World::with_accounts(it, "").await;
+    let created = world
+        .api("POST", "/rooms", json!({"founder": "$writer", "topic": "order"}))
+        .await;
+    world.keep("room", &created["room"]);
+    for path in [
+        "/rooms/$room/members/$reader",
+        "/accounts/$writer/roster/$third",
+        "/accounts/$third/roster/$writer",
+    ] {
+        world.api("PUT", path, Value::Null).await;
+    }
+    world
+}
+
+async fn declared_name(world: &mut World<'_>) -> Option<Value> {
+    let profiles = world
+        .must("writer", "42", r#"{"ntype":4,"nodelist":["$third"]}"#)
+        .await;
+    profiles.field(&world.expand("/usermap/$third/extend/tim.declaredName"))
+}
+
+#[tim_macros::scenario]
+async fn users_write_only_in_their_rooms_and_to_assigned_friends() {
+    let it = start("").await;
+    let mut world = world(&it).await;
+    for (setting, target, body) in REFUSED {
+        let response = world.write(target, body).await;
+        assert!(
+            !response.is_success() && response.to_string().contains(setting),
+            "{body}: {response}"
+        );
+    }
+    for message in [
+        r#"{"msType":3,"odType":1,"roomTid":{"node":"$room"},"dataString":"$text"}"#,
+        r#"{"msType":2,"odType":1,"toTid":{"node":"$third"},"dataString":"$text"}"#,
+    ] {
+        world.must("writer", "90", message).await;
+    }
+    assert_eq!(declared_name(&mut world).await, None);
+    // The backend is not bound, and its account can still revoke what it has sent.
+    let warning = json!({"id": 1, "room": "$room", "peer": "$reader", "text": "warning"});
+    let sent = world.api("POST", "/accounts/$writer/messages", warning).await;
+    world.keep("warning", &sent["message"]["number"]);
+    let revoke =
+        r#"{"msType":2,"odType":2,"toTid":{"node":"$reader"},"roomTid":{"node":"$room"},"mid":$warning}"#;
+    world.must("writer", "92", revoke).await;
+    for (field, profile) in [
+        ("nameLocked", json!({"nameLocked": true})),
+        ("extend", json!({"extend": {"tim.handle": "support"}})),
+    ] {
+        let problem = backend::api(&it, "PUT", "/accounts/name:writer", profile, 400).await;
+        assert_eq!(problem["field"], field);
+    }
+}
+
+#[tim_macros::scenario]
+async fn settings_allow_what_the_profile_refuses() {
+    let it = start(ALLOWING).await;
+    let mut world = world(&it).await;
+    for (_, target, body) in REFUSED {
+        world.must("writer", target, body).await;
+    }
+    assert_eq!(declared_name(&mut world).await, Some(json!("third")));
+    let role = r#"{"ntype":6,"usermap":{"$writer":{"nickName":"Ann","extend":{"role":"agent"}}}}"#;
+    assert!(world.write("42", role).await.to_string().contains(FIELDS));
+}
+
+#[tim_macros::scenario]
+async fn encrypted_conversation_outlasts_the_setting() {
+    let mut it = start(ALLOWING).await;
+    let mut before = world(&it).await;
+    for user in ["writer", "reader", "third"] {
+        before.must(user, "putKeys", KEYS).await;
+    }
+    before.must("writer", "encrypt", r#"{"peer":"$third"}"#).await;
+    drop(before);
+    it.cluster.extra = it.cluster.extra.replace("allow_encryption = true\n", "");
+    it.cluster.kill(0);
+    Box::pin(it.cluster.run_all()).await;
+
+    let mut world = World::with_accounts(&it, "").await;
+    let response = world.write("encrypt", r#"{"peer":"$reader"}"#).await;
+    assert!(
+        response.to_string().contains("accounts.allow_encryption"),
+        "{response}"
+    );
+    world.must("writer", "encrypt", r#"{"peer":"$third"}"#).await;
+    let own = world.must("writer", "keys", "{}").await;
+    let update = json!({"record": "AQ==", "vault": "AQ==", "token": own.field("/token")});
+    world.must("writer", "putKeys", &update.to_string()).await;
+    let keys = world
+        .must("writer", "conversationKeys", r#"{"peer":"$third"}"#)
+        .await;
+    world.keep("epoch", &keys.field("/epoch").unwrap());
+    let grants = r#"{"peer":"$third","epoch":"$epoch","session":"s","header":"AA==","boxes":[{"account":"$third","data":"AA=="}]}"#;
+    world.must("writer", "putGrants", grants).await;
+}
