@@ -34,6 +34,7 @@ const tenantSections = (issuer: string, page: string) => `
   tenant = "bank"
   issuer = "${issuer}"
   client_id = "public"
+  create_accounts = true
   redirect_url = "${page}?tenant=bank"
   parameters = "resource=${RESOURCE}"\n`;
 

@@ -21,9 +21,10 @@ interface Fixtures {
   openPage: (...parameters: Parameters<Open>) => Promise<Tab>;
 }
 
-/** Returns an entry of `accounts.providers` in TOML. */
+/** Returns an entry of `accounts.providers` in TOML, which creates accounts. */
 export function providerEntry(keys: Record<string, string | number | boolean | string[]>): string {
-  const lines = Object.entries(keys).map(([key, value]) => `${key} = ${JSON.stringify(value)}\n`);
+  const all = { create_accounts: true, ...keys };
+  const lines = Object.entries(all).map(([key, value]) => `${key} = ${JSON.stringify(value)}\n`);
   return `[[accounts.providers]]\n${lines.join("")}`;
 }
 

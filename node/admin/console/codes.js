@@ -26,7 +26,7 @@ const codeRow = ({ id, note, uses, used, expiresUnixMillis }, domain) => ({
 /** @type {View} */
 export async function codesView(parameters) {
   const { codes, registration, domain } = await call("GET /invitation-codes", { domain: parameters.domain });
-  const scope = domain === undefined ? "Valid in every domain" : `Valid only in ${domain || "the default domain"}`;
+  const scope = domain === undefined ? "Without a domain" : `Valid only in ${domain || "the default domain"}`;
   const create = action("Create code", "POST /invitation-codes", {
     title: "New invitation code",
     subject: scope,

@@ -57,6 +57,7 @@ mod accounts {
     mod json_web_tokens;
     mod login_callback;
     mod login_tokens;
+    mod outsiders;
     mod profile_events;
     mod registration;
     mod remembered_passwords;

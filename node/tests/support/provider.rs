@@ -291,7 +291,7 @@ impl Provider {
 
     /// Returns its entry of `accounts.providers`, with further keys. It admits all users unless those decide.
     pub fn entry(&self, id: &str, more: &str) -> String {
-        let is_decided = more.contains("create_accounts") || more.starts_with("required_claims");
+        let is_decided = more.contains("create_accounts") || more.contains("required_claims");
         let admission = if is_decided {
             ""
         } else {

@@ -224,7 +224,7 @@ impl<'a> Bench<'a> {
             terminal: terminal.clone(),
             accounts: accounts
                 .with_encoding(arguments.encoding)
-                .administering(place.administered),
+                .admitted_by(arguments.invitation_code.clone(), place.administered),
             addresses,
             everywhere: place.server,
             live: Arc::default(),

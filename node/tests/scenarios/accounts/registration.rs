@@ -125,7 +125,7 @@ async fn code_ends_by_expiry_or_revocation_and_guesses_are_rate_limited() {
 async fn tenant_code_admits_only_to_its_tenant_until_that_is_erased() {
     let own = tim_node_admin::new_token("backend", Role::Admin).of_tenant(Some(raw::DOMAIN));
     let config = format!(
-        "{}[[tenants.list]]\ndomain = {:?}\nregistration = \"invitation\"\n",
+        "{BY_INVITATION}{}[[tenants.list]]\ndomain = {:?}\n",
         own.lines.replace("[[tokens]]", "[[admin.tokens]]"),
         raw::DOMAIN
     );
@@ -157,7 +157,15 @@ async fn tenant_code_admits_only_to_its_tenant_until_that_is_erased() {
         let (_, listed) = it.get(0, &format!("{CODES}?{query}")).await;
         assert_eq!(listed["codes"].as_array().unwrap().len(), 1, "{query}");
     }
-    assert_eq!(register(port, "bob", Some(&shared)).await, "ok");
+    // A code without a domain admits only to the empty one.
+    assert_eq!(register(port, "bob", Some(&shared)).await, "4105 TIM-P157");
+    let in_empty_domain = TimAuth {
+        domain: None,
+        extend: Some(BTreeMap::from([(INVITATION_CODE.to_owned(), shared)])),
+        ..raw::auth("bob", "correct horse")
+    };
+    let ack = raw::post(port, Command::Register, Encoding::Thrift, &in_empty_domain).await;
+    assert!(ack.ok, "{ack:?}");
 }
 
 #[tim_macros::scenario]

@@ -437,6 +437,23 @@ async fn removed_device_cannot_return_with_a_revocable_jwt() {
 }
 
 #[tim_macros::scenario]
+async fn an_undecided_provider_admits_its_earlier_users_and_no_new_one() {
+    let provider = Provider::start().await;
+    let mut cluster = TestCluster::start_with(1, &["d0"], &provider.entry("staff", "")).await;
+    let before = sign_on(&cluster, &provider, "alice", json!({})).await;
+    cluster.kill(0);
+    cluster.extra = provider.undecided_entry("staff", "");
+    cluster.run(0).await;
+    log_in(&cluster, 0, &before).await.unwrap().close().await;
+    let after = sign_on(&cluster, &provider, "alice", json!({})).await;
+    assert_eq!(text(&after, "account"), text(&before, "account"));
+    let refused = sign_on(&cluster, &provider, "bob", json!({})).await;
+    assert_eq!(refused["error"], "notAllowed");
+    assert!(text(&refused, "message").contains("required_claims"), "{refused}");
+    cluster.until_text(0, "/status", "TIM-N269").await;
+}
+
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn a_provider_serves_only_its_tenant() {
     let provider = Provider::start().await;

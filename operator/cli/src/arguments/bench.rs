@@ -187,6 +187,9 @@ pub struct BenchArguments {
     /// optionally domain and rooms
     #[arg(long, value_name = "FILE", conflicts_with = "absent")]
     pub accounts: Option<PathBuf>,
+    /// Invitation code for the new accounts, if the server needs one and --url selects it
+    #[arg(long, value_name = "CODE", conflicts_with = "accounts")]
+    pub invitation_code: Option<String>,
     /// Skip friend requests, for servers that allow messages between non-friends
     #[arg(long)]
     pub no_friends: bool,

@@ -18,7 +18,7 @@ pub struct LoginArguments {
     /// Read the password from the first line of FILE; use - for standard input
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
-    /// Invitation code, if the account is new and the server needs one to register it
+    /// Invitation code for a new account (default: the cluster's token admits it, unless --url is given)
     #[arg(long, value_name = "CODE")]
     pub invitation_code: Option<String>,
     /// File with the account's recovery key, which adds this device (default: NAME.recovery)

@@ -279,7 +279,7 @@ Examples
   tim invitations create               print a code that admits one account within 7 days
   tim invitations list                 list the valid codes and their uses
   tim invitations revoke ID            revoke a code; its accounts stay
-Clients need a code if accounts.registration is invitation, as with security.profile = public.")]
+Clients need a code to register, unless accounts.registration says otherwise.")]
     Invitations(InvitationsArguments),
     /// List and resolve users' reports of abuse
     #[command(before_help = "\

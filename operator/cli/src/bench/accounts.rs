@@ -21,6 +21,7 @@ use tim_client::messenger::MessengerOptions;
 use tim_client::wire::{Encoding, ErrorCode};
 use tim_client::{
     AccountError, Client, ConnectError, Credentials, Events, Options, Rejection, Server, register,
+    register_with_code,
 };
 use tim_local::file::{Readers, read_optional, write_atomically};
 
@@ -66,6 +67,7 @@ pub(super) struct BenchAccounts {
     messenger: Option<MessengerOptions>,
     /// If set, no account is registered and nothing is saved.
     existing: Option<Existing>,
+    invitation_code: Option<String>,
     administered: Option<Administered>,
     /// Whether the server has refused or throttled a registration, so that the cluster's token is used.
     needs_token: AtomicBool,
@@ -105,13 +107,23 @@ impl BenchAccounts {
             encoding: Encoding::Thrift,
             messenger: None,
             existing,
+            invitation_code: None,
             administered: None,
             needs_token: AtomicBool::new(false),
         })
     }
 
-    pub(super) fn administering(self, administered: Option<Administered>) -> Self {
-        Self { administered, ..self }
+    /// Sets what admits the accounts if registration is not open.
+    pub(super) fn admitted_by(
+        self,
+        invitation_code: Option<String>,
+        administered: Option<Administered>,
+    ) -> Self {
+        Self {
+            invitation_code,
+            administered,
+            ..self
+        }
     }
 
     pub(super) fn with_encoding(self, encoding: BenchEncoding) -> Self {
@@ -254,7 +266,11 @@ impl BenchAccounts {
                     .await;
             }
             tries += 1;
-            let error = match register(server, &credentials, Encoding::Thrift).await {
+            let registered = match &self.invitation_code {
+                Some(code) => register_with_code(server, &credentials, code, Encoding::Thrift).await,
+                None => register(server, &credentials, Encoding::Thrift).await,
+            };
+            let error = match registered {
                 Ok(id) => {
                     self.registers.store(true, Ordering::Relaxed);
                     return Ok(Some(id));

@@ -175,6 +175,7 @@ fn listen_options_open_only_their_own_port_and_only_for_one_run() {
             block.contains(&format!("other machines: {name} (unencrypted).")),
             "{up:?}"
         );
+        assert_eq!(block.contains("/chat#code="), name == "client", "{block}");
         let row = block.lines().find(|line| line.starts_with("  chat-0")).unwrap();
         let is_open = |url: &str| {
             let address = url.split('/').nth(2).unwrap().replace("127.0.0.1", "127.0.0.2");

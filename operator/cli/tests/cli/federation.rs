@@ -285,7 +285,15 @@ fn saved_key_alone_restores_the_chats_at_a_public_partner() {
     await_standby(&place);
     run(&place, "down alpha", 0);
 
-    let refusal = run(&place, "network join --cluster beta --as alice", 1);
+    // With a URL, the command lacks the cluster's token.
+    let urls = String::from_utf8(
+        place
+            .run(&["url", "--cluster", "beta", "--output", "name"])
+            .stdout,
+    )
+    .unwrap();
+    let url = urls.lines().next().unwrap();
+    let refusal = run(&place, &format!("network join --url {url} --as alice"), 1);
     assert!(refusal.contains("invitation"), "{refusal}");
 
     let machine = Place::empty();

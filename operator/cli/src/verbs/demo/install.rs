@@ -238,7 +238,12 @@ fn shown_kubectl(site: &Site) -> String {
 fn suggest(terminal: &Terminal, site: &Site, global: &Global, observability: bool) {
     let invocation = Invocation::of(global, false);
     terminal.message("\nTry next");
-    for arguments in ["chat --as alice bob", "status", "down --kubernetes"] {
+    for arguments in [
+        "chat --as alice bob",
+        "invitations create",
+        "status",
+        "down --kubernetes",
+    ] {
         terminal.message(format!("  {}", invocation.command(arguments)));
     }
     if observability {

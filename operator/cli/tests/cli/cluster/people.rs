@@ -208,18 +208,22 @@ fn public_cluster_admits_users_with_a_code_and_gets_no_advice() {
     let file = std::fs::read_to_string(place.file()).unwrap();
     let public = "      security: {profile: public}\n      accounts: {ids: keyed}\n";
     std::fs::write(place.file(), file + public).unwrap();
-    one_node(&place);
+    let url = one_node(&place);
     let status = place.await_healthy(1);
     let advice = status["exposure"]["advice"].as_array().unwrap();
     assert!(advice.is_empty(), "{status}");
 
     let errors = |arguments: &[&str]| String::from_utf8(place.run(arguments).stderr).unwrap();
     let output = |arguments: &[&str]| String::from_utf8(place.run(arguments).stdout).unwrap();
-    let refusal = errors(&["chat", "--as", "alice", "bob"]);
+    let refusal = errors(&["chat", "--as", "alice", "bob", "--url", &url]);
     assert!(
         refusal.contains("TIM-P156") && refusal.contains("--invitation-code"),
         "{refusal}"
     );
+    // Without --url, the cluster's token admits the accounts, also above the rate limit.
+    assert_eq!(place.exit_code(&["chat", "--as", "erin"]), 0);
+    let bench = place.run(&["bench", "idle", "--sessions", "12", "--duration", "1s"]);
+    assert!(bench.status.success(), "{bench:?}");
     let code = output(&["invitations", "create", "--uses", "3", "--expires-in", "2d"]);
     // The CLI does not record accounts with a chosen password, so each has to look the other up.
     std::fs::write(place.folder.path().join("password"), "secret\n").unwrap();
@@ -243,7 +247,8 @@ fn public_cluster_admits_users_with_a_code_and_gets_no_advice() {
     let revoke = [
         "invitations",
         "revoke",
-        listed["codes"][0]["id"].as_str().unwrap(),
+        // The first is that of the link which `tim up` has printed.
+        listed["codes"][1]["id"].as_str().unwrap(),
     ];
     assert_eq!(place.exit_code(&revoke), 0);
     assert!(errors(&revoke).contains("TIM-A123"));
