@@ -212,6 +212,7 @@ pub struct TimClusterSpec {
         validation = Rule::new("self.all(l, l.port != 5083)").message("TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port"),
         validation = Rule::new("self.all(l, self.exists_one(other, other.port == l.port))").message("TIM-C102 listeners: two listeners cannot share a port"),
         validation = Rule::new("self.all(l, l.name != 'border' && l.name != 'directory' || !l.tls)").message("TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef"),
+        validation = Rule::new("self.all(l, l.name != 'border' && l.name != 'directory' || !has(l.service) || !has(l.service.tlsProxy) || size(l.service.tlsProxy) == 0)").message("TIM-C102 listeners: no proxy can terminate the TLS of border and directory; remove service.tlsProxy"),
         validation = Rule::new("self.all(l, !has(l.certificateSecretRef) || l.tls)").message("TIM-C102 listeners: certificateSecretRef requires tls: true")
     )]
     pub listeners: Vec<Listener>,

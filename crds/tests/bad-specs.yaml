@@ -282,6 +282,9 @@
 - name: border listener with TLS settings
   message: "TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef"
   spec: {listeners: [{name: border, port: 5084, tls: true}], dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
+- name: border listener with a TLS proxy
+  message: "TIM-C102 listeners: no proxy can terminate the TLS of border and directory; remove service.tlsProxy"
+  spec: {listeners: [{name: border, port: 5084, service: {tlsProxy: [10.0.0.1]}}], dataCenter: {name: east, secretRef: {name: dc}, members: [{name: east, number: 1}, {name: west, number: 2}]}}
 - name: one data centre
   local: spec.dataCenter.members has 1 entries; at least 2 are needed
   server: "spec.dataCenter.members in body should have at least 2 items"

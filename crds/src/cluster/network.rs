@@ -16,6 +16,8 @@ pub const PEER_PORT: u16 = 5083;
 pub const BORDER_PORT: u16 = 5084;
 /// Default port of the federation directory.
 pub const DIRECTORY_PORT: u16 = 5085;
+/// An IP address or a CIDR range.
+pub(super) const PROXY_ADDRESS: &str = r"^[0-9a-fA-F.:]+(/[0-9]{1,3})?$";
 
 /// A listener on every node.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -152,6 +154,12 @@ pub struct Service {
     /// Whether the Service has addresses of both IP families. If unset, SingleStack.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ip_family_policy: Option<IpFamilyPolicy>,
+    /// IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or
+    /// LoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,
+    /// so a change triggers a rolling restart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 64), regex(pattern = PROXY_ADDRESS)))]
+    pub tls_proxy: Vec<String>,
 }
 
 /// Routing of external traffic.

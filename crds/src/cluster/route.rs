@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::network::PROXY_ADDRESS;
+
 /// A DNS name, whose first label may be a wildcard.
 const HOST: &str = r"^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
 /// A Gateway API duration.
@@ -22,10 +24,16 @@ pub struct Ingress {
     #[schemars(length(min = 1, max = 253))]
     pub ingress_class_name: Option<String>,
     /// TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`
-    /// section.
+    /// section, and needs `tlsProxy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub tls_secret_name: Option<String>,
+    /// IP addresses or CIDR ranges from which the ingress controller connects. Without `tlsSecretName`, they
+    /// confirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a change
+    /// triggers a rolling restart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 64), regex(pattern = PROXY_ADDRESS)))]
+    pub tls_proxy: Vec<String>,
     /// Annotations of the Ingress, for example for cert-manager or the controller's timeouts.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::schema::annotations")]
@@ -43,6 +51,12 @@ pub struct HttpRoute {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 253), regex(pattern = HOST)))]
     pub hostnames: Vec<String>,
+    /// IP addresses or CIDR ranges from which the gateway connects. The route is created only with them,
+    /// because they confirm that clients reach the gateway only over TLS. They are added to
+    /// `listeners.trusted_proxies`, so a change triggers a rolling restart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 64), regex(pattern = PROXY_ADDRESS)))]
+    pub tls_proxy: Vec<String>,
     /// Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which
     /// may cut off attachment transfers.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
 //! Checks `spec.config.inline` and `spec.federation` as the nodes will, and finds the line of the key at
 //! fault.
 
-use crate::launch::configuration_problem;
+use crate::launch::{configuration_problem, sample_configuration};
 use serde_json::{Value, json};
 use tim_catalogue::Report;
 use tim_crds::TimCluster;
@@ -22,6 +22,10 @@ pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem
     let Some(report) = configuration_problem(cluster) else {
         return Ok(());
     };
+    if let Some((field, _)) = report.observed().split_once(".tlsProxy: ") {
+        let section = field.split('[').next().unwrap_or_default();
+        return Err(origin.problem(report.cause(), section, report.observed().to_owned()));
+    }
     let keys = keys_at_fault(cluster, &report).join(".");
     let reason = report.observed();
     let reason = reason.strip_prefix(&format!("{INLINE}: ")).unwrap_or(reason);
@@ -33,15 +37,23 @@ pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem
     Err(origin.problem(report.cause(), &format!("{INLINE}.{keys}"), message))
 }
 
-/// Refuses a Secret of `config.secretRefs` with an empty restriction, which the nodes would accept.
+/// Validates the configuration with the Secrets of `config.secretRefs`, so that no node is replaced by one that
+/// cannot start. The supervisor reports a missing Secret.
 pub(crate) fn check_secrets(cluster: &TimCluster, secrets: &[Secret]) -> Result<(), Report> {
+    let mut texts = Vec::new();
     for reference in &cluster.spec.config.secret_refs {
         let secret = secrets.iter().find(|secret| secret.name == reference.name);
         if let Some(text) = secret.and_then(|secret| secret.data.get(&reference.key)) {
-            tim_plan::restrictions::check_secret(&reference.name, &String::from_utf8_lossy(text))?;
+            let text = String::from_utf8_lossy(text);
+            tim_plan::restrictions::check_secret(&reference.name, &text)?;
+            texts.push((format!("{}/{}", reference.name, reference.key), text));
         }
     }
-    Ok(())
+    if texts.len() < cluster.spec.config.secret_refs.len() {
+        return Ok(());
+    }
+    let texts: Vec<(String, &str)> = texts.iter().map(|(name, text)| (name.clone(), &**text)).collect();
+    tim_plan::node_config::check_secrets(cluster, &sample_configuration(cluster)?, &texts)
 }
 
 /// Returns the path of the innermost key that causes the same report on its own.
@@ -112,5 +124,30 @@ mod tests {
                 "{error}"
             );
         }
+    }
+
+    #[test]
+    fn secret_that_nodes_would_refuse_is_refused_with_the_key_and_the_remedy() {
+        let directory = tempfile::tempdir().unwrap();
+        let source = Source {
+            files: vec![directory.path().join("chat.yaml")],
+            cluster: None,
+            replicas: None,
+        };
+        let load = |scheme: &str| {
+            let secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: settings}";
+            let data =
+                format!("stringData: {{tim.toml: 'accounts.callback.url = \"{scheme}://hidden.example/\"'}}");
+            let text = format!("{HEAD}    secretRefs: [{{name: settings}}]\n---\n{secret}\n{data}\n");
+            std::fs::write(&source.files[0], text).unwrap();
+            source.load().err().map(|error| error.to_string())
+        };
+        assert_eq!(load("https"), None);
+        let error = load("http").unwrap();
+        assert!(
+            error.contains("accounts.callback.url") && error.contains("https://"),
+            "{error}"
+        );
+        assert!(!error.contains("hidden"), "{error}");
     }
 }

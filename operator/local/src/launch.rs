@@ -200,6 +200,11 @@ impl Launcher {
 
 /// Returns why the spec yields no valid configuration, if so.
 pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
+    sample_configuration(cluster).err()
+}
+
+/// Renders the configuration with placeholders for addresses and paths.
+pub(crate) fn sample_configuration(cluster: &TimCluster) -> Result<String, Report> {
     let nowhere = port::loopback(0);
     let surroundings = DriverSettings {
         client: nowhere,
@@ -226,7 +231,7 @@ pub(crate) fn configuration_problem(cluster: &TimCluster) -> Option<Report> {
         border: port::loopback(1).to_string(),
         client: port::loopback(1).to_string(),
     });
-    render(&cluster, &surroundings).err()
+    render(&cluster, &surroundings)
 }
 
 /// Returns a fingerprint of the binary. It serves as the image name, so a rebuild changes the revision.

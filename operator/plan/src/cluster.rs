@@ -33,6 +33,7 @@ use tim_crds::TimClusterStatus;
 
 use crate::{
     action::{Action, SecretKind},
+    exposure,
     intent::Intent,
     observed::Observed,
     restrictions, steps,
@@ -119,7 +120,7 @@ pub fn plan(observed: &Observed) -> Plan {
     revocation::plan(observed, &intent, &mut actions);
     actions.retain(|action| match action {
         Action::ApplyObject(id) | Action::RemoveObject(id) => {
-            !restrictions::holds_back(&observed.cluster, id)
+            !restrictions::holds_back(&observed.cluster, id) && !exposure::holds_back(&observed.cluster, id)
         }
         _ => true,
     });

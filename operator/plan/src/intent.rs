@@ -123,8 +123,10 @@ fn restarting_settings(
         rebalance,
         storage_key_secret_ref,
         telemetry,
-        // So does a change of these, which count below with their defaults or their progress.
+        // So does a change of these, which count below in part, with their defaults or their progress.
         image: _,
+        http_route: _,
+        ingress: _,
         listeners: _,
         restore: _,
         // These are immutable, or reach running nodes.
@@ -137,8 +139,6 @@ fn restarting_settings(
         // These concern only the operator and other objects.
         common_metadata: _,
         disruption: _,
-        http_route: _,
-        ingress: _,
         network_policy: _,
         replicas: _,
         rollout: _,
@@ -161,6 +161,10 @@ fn restarting_settings(
         "restart": restart,
     });
     // Absent by default, so that existing clusters keep their revision.
+    let proxies = crate::exposure::proxies(cluster);
+    if !proxies.is_empty() {
+        settings["tlsProxy"] = json!(proxies);
+    }
     if !presence.is_empty() {
         settings["presence"] = json!(presence);
     }

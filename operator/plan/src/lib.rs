@@ -25,6 +25,7 @@ pub mod control_api;
 pub mod data_centers;
 pub mod databases;
 pub mod events;
+mod exposure;
 pub mod federation;
 mod fields;
 pub mod intent;

@@ -1,5 +1,6 @@
 //! Renders `node.toml` from the driver's settings and the spec, with the user's overrides on top.
 
+mod callback;
 mod errors;
 
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
@@ -14,7 +15,7 @@ use tim_crds::{
 use toml::{Table, Value, value::Array};
 
 use crate::{
-    attachments, federation, names, restrictions,
+    attachments, exposure, federation, names, restrictions,
     secret_files::{Provision, secret_files},
     trust,
 };
@@ -166,6 +167,7 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
     merge(&mut table, attachment_storage(cluster, surroundings, &inline)?);
     merge(&mut table, secret_paths(cluster, surroundings, &inline)?);
     merge(&mut table, inline);
+    trust_proxies(cluster, &mut table)?;
     let text = toml::to_string(&table).map_err(|error| invalid(&error.to_string()))?;
     let config = read(&text)?;
     // If Secrets or environment variables add keys, only the node can validate the complete configuration.
@@ -185,6 +187,22 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
         })?;
     }
     Ok(text)
+}
+
+/// Adds the spec's `tlsProxy` fields to `listeners.trusted_proxies`.
+fn trust_proxies(cluster: &TimCluster, table: &mut Table) -> Result<(), Report> {
+    exposure::check_proxies(cluster)?;
+    let proxies = exposure::proxies(cluster);
+    // A value of another type is refused when the text is read.
+    if let Some(Value::Table(listeners)) = table.get_mut("listeners")
+        && !proxies.is_empty()
+        && let Value::Array(trusted) = listeners
+            .entry("trusted_proxies")
+            .or_insert(Value::Array(Array::new()))
+    {
+        trusted.extend(proxies.into_iter().map(Value::from));
+    }
+    Ok(())
 }
 
 /// Returns the settings that name the files of [`secret_files`].
@@ -270,6 +288,7 @@ pub fn check_secrets(
         restrictions::check_secret(name, text)?;
         merge(&mut whole, table);
     }
+    callback::check(cluster, &whole)?;
     if secrets.is_empty() || environment_sets_keys(cluster) {
         return Ok(());
     }
@@ -280,8 +299,11 @@ pub fn check_secrets(
     match check(with_profile(config, whole)) {
         Err(report) if report.cause() == &configuration::INVALID_VALUE => {
             let key = report.observed().split([':', ' ']).next().unwrap_or_default();
-            let observed =
-                format!("spec.config: {key} has an invalid value; see the configuration reference");
+            let hint = match report.observed().rsplit_once("; valid: ") {
+                Some((_, valid)) => format!("valid: {valid}"),
+                None => "see the configuration reference".to_owned(),
+            };
+            let observed = format!("spec.config: {key} has an invalid value; {hint}");
             Err(Report::new(report.cause(), observed))
         }
         _ => Ok(()),

@@ -12,6 +12,7 @@ use super::coexistence::objects;
 use super::life::uids;
 
 const KEY: &str = "c2VjcmV0LWNhbmFyeS1zZWNyZXQtY2FuYXJ5LTAxMjM=";
+const PROXY: &str = "192.0.2.0/24";
 const SALT: &str = "inline-canary";
 const KINDS: &str = "statefulsets,pods,persistentvolumeclaims,services,secrets,serviceaccounts,poddisruptionbudgets,ingresses";
 
@@ -45,7 +46,7 @@ async fn change(cluster: &Cluster, spec: Value) -> anyhow::Result<()> {
 #[ignore = "slow"]
 async fn full_a_cluster_fits_into_a_platform() -> anyhow::Result<()> {
     Sandbox::run("platform", async |sandbox| {
-        let service = json!({"type": "NodePort", "externalTrafficPolicy": "Local"});
+        let service = json!({"type": "NodePort", "externalTrafficPolicy": "Local", "tlsProxy": [PROXY]});
         let spec = json!({
             "storageKeySecretRef": {"name": "vault", "key": "ring"},
             "imagePullSecrets": [{"name": "registry"}],
@@ -138,6 +139,9 @@ async fn add_and_remove_routes(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::
     cluster
         .patch(json!({"httpRoute": {"parentRefs": [{"name": "public"}]}}))
         .await?;
+    cluster.until_condition("Stalled", "True", "TIM-K172").await?;
+    // The Service has the same proxy, so no node restarts.
+    cluster.patch(json!({"httpRoute": {"tlsProxy": [PROXY]}})).await?;
     cluster.until_condition("Reconciled", "False", "TIM-K121").await?;
     sandbox.apply(ROUTE_DEFINITION).await?;
     let definition = "customresourcedefinition/httproutes.gateway.networking.k8s.io";

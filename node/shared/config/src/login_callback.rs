@@ -31,7 +31,11 @@ impl Default for LoginCallback {
 }
 
 impl LoginCallback {
-    pub(crate) fn validate(&self) -> Result<(), LoadError> {
+    /// Validates the section, which depends on no other.
+    ///
+    /// # Errors
+    /// A value is invalid. The error does not contain the URL.
+    pub fn validate(&self) -> Result<(), LoadError> {
         if !self.url.is_empty() && secure_origin(&self.url).is_none() {
             let valid = format!(
                 "https://HOST/…, without a user, a password or a fragment; {SECURE}, because the request holds a password"

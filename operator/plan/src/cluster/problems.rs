@@ -12,7 +12,7 @@ use super::{
 use crate::{
     action::{Action, SecretKind},
     databases::{DatabaseCause, Usage},
-    fields,
+    exposure, fields,
     intent::Intent,
     names, node_config,
     observed::{Dsn, FailedAction, ListenerCertificate, Node, NodePhase, Observed},
@@ -93,6 +93,7 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     }
     spec(observed, intent, &mut problems);
     secrets(observed, intent, &mut problems);
+    problems.extend(unencrypted(observed, intent));
     databases(observed, &mut problems);
     listener_certificates(observed, &mut problems);
     names_taken(observed, intent, &mut problems);
@@ -229,6 +230,26 @@ fn spec(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
             problems.push(Problem::blocking(Area::Spec, report));
         }
     }
+}
+
+/// Reports the objects that [`exposure::holds_back`]. A local cluster has none of them.
+fn unencrypted(observed: &Observed, intent: &Intent) -> Vec<Problem> {
+    if observed.shared_disk {
+        return Vec::new();
+    }
+    // A Service that stays would expose nodes whose new revision turns TLS off.
+    let nodes = &observed.nodes;
+    let is_new = nodes.is_empty() || nodes.iter().any(|node| node.revision != intent.revision);
+    let problem = |entry: exposure::Entry| {
+        Some(Problem {
+            blocks: is_new && entry.id.kind == "Service",
+            ..Problem::stalling(Area::Spec, entry.refusal()?)
+        })
+    };
+    exposure::entries(&observed.cluster)
+        .into_iter()
+        .filter_map(problem)
+        .collect()
 }
 
 /// Returns whether nodes may have stored data. If so, a missing storage key is lost and must not be

@@ -9,6 +9,7 @@
 
 mod access;
 mod blanks;
+mod exposure;
 mod pairs;
 mod revisions;
 mod updates;

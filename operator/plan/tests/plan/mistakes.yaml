@@ -18,8 +18,8 @@ spec:
   backup: {s3: {bucket: backups, credentialsSecretRef: {name: backups}}}
   presence: {redis: {urlSecretRef: {name: redis}}}
   calls: {turn: {urls: ["turn:turn.example"], secretRef: {name: turn}}}
-  ingress: {host: chat.example}
-  httpRoute: {parentRefs: [{name: gateway}], hostnames: [chat.example]}
+  ingress: {host: chat.example, tlsSecretName: chat-tls}
+  httpRoute: {parentRefs: [{name: gateway}], hostnames: [chat.example], tlsProxy: [10.42.0.0/24]}
   networkPolicy: {enabled: true, adminFrom: [{ipBlock: {cidr: 10.0.0.0/8}}], clientFrom: [{ipBlock: {cidr: 10.0.0.0/8}}]}
   pod:
     overlay:
@@ -110,11 +110,13 @@ fields:
   httpRoute.parentRefs[0].namespace: [A_B, api HTTPRoute, httpRoute]
   httpRoute.parentRefs[0].sectionName: [A_B, api HTTPRoute, httpRoute]
   httpRoute.timeouts.request: [1 hour, schema]
+  httpRoute.tlsProxy: [[10.42.0.0/33], operator]
   image: ["tim:typo", kubelet]
   imagePullSecrets[0].name: [typo, kubelet, imagePullSecrets]
   ingress.annotations: [{a: forbidden}, api Ingress, ingress]
   ingress.host: ["https://chat.example", schema]
   ingress.ingressClassName: [A_B, api Ingress, ingress]
+  ingress.tlsProxy: [[0.0.0.0/0], operator]
   ingress.tlsSecretName: [typo, nobody]
   listeners[0].certificateSecretRef.name: [typo, operator, 'listeners "client": Secret typo']
   listeners[0].name: [clients, schema]
@@ -126,6 +128,7 @@ fields:
   listeners[0].service.loadBalancerClass: [other, api Service, listeners]
   listeners[0].service.loadBalancerSourceRanges: [[10.0.0.1], schema]
   listeners[0].service.nodePort: [80, api Service, listeners]
+  listeners[0].service.tlsProxy: [[10.0.0], operator, service.tlsProxy]
   listeners[0].service.type: [Ingress, schema]
   listeners[0].tls: [false, rule, "tls: true"]
   managedDatabases.capacity: [70GB, schema]

@@ -103,6 +103,12 @@ fn spec() -> Vec<Case<Site>> {
             |site| site.edit(json!({"pod": {"resources": {"limits": {"memory": "512Mi"}}}})),
         ),
         case(
+            "TIM-K172",
+            "set tlsSecretName",
+            |site| site.edit(json!({"ingress": {"host": "chat.example"}})),
+            |site| site.edit(json!({"ingress": {"host": "chat.example", "tlsSecretName": "tls"}})),
+        ),
+        case(
             "TIM-C103",
             "syntax",
             |site| refer_to_settings(site, Some("[sessions")),

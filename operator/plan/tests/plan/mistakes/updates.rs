@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use serde_json::json;
 
-use super::{delete_pod, edit, message_of, set_closed_window, set_repartition, small_world};
+use super::{delete_pod, edit, message_of, overwrite, set_closed_window, set_repartition, small_world};
 
 #[test]
 fn added_and_evicted_pods_keep_the_running_revision_while_an_update_waits() {
@@ -72,4 +72,48 @@ fn deletions_of_a_pod_that_returns_unchanged_back_off_and_stall() {
     }
     world.model.now += SignedDuration::from_mins(4);
     world.converge();
+}
+
+#[test]
+fn update_that_would_end_logins_replaces_no_node_and_names_the_edit() {
+    const KEY: &str = "config.inline.accounts.callback.url";
+    const PLAIN: &str = "http://login.example/";
+    let variable = |name: &str, value: &str| json!({"spec": {"containers": [{"name": "node", "env": [{"name": name, "value": value}]}]}});
+    let before = small_world(json!({"config": {"secretRefs": [{"name": "settings"}]}}));
+    for source in ["inline", "Secret", "inline beside a variable", "variable"] {
+        let mut world = before.clone();
+        edit(&mut world, "image", json!("tim:2"));
+        match source {
+            "Secret" => overwrite(
+                &mut world,
+                "settings",
+                &format!("accounts.callback.url = \"{PLAIN}\""),
+            ),
+            "variable" => edit(
+                &mut world,
+                "pod.overlay",
+                variable("TIM_ACCOUNTS__CALLBACK__URL", PLAIN),
+            ),
+            _ => edit(&mut world, KEY, json!(PLAIN)),
+        }
+        if source == "inline beside a variable" {
+            edit(
+                &mut world,
+                "pod.overlay",
+                variable("TIM_TELEMETRY__LOG_JSON", "true"),
+            );
+        }
+        world.rest();
+        let message = message_of(&world, "Stalled");
+        assert!(
+            message.contains("accounts.callback.url") && message.contains("https://"),
+            "{source}: {message}"
+        );
+        assert_eq!(world.model.lives, before.model.lives, "{source}");
+        delete_pod(&mut world, 0);
+        assert!(
+            world.model.nodes.iter().all(|node| world.is_intact(node)),
+            "{source}"
+        );
+    }
 }
