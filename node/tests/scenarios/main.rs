@@ -117,6 +117,7 @@ mod hostility {
     mod chat_page;
     mod common_mistakes;
     mod cost;
+    mod default_limits;
     mod hostile;
     mod large_frames;
     mod storage_budget;

@@ -372,7 +372,8 @@ impl TestCluster {
     /// Starts one node with the given command.
     pub fn spawn_as(&mut self, index: usize, mut command: Command) {
         assert!(self.network.is_none(), "a process cannot follow paused time");
-        self.write_config(index);
+        let released = std::env::var_os("TIM_TEST_RELEASED_NODE");
+        self.write_config_for(index, released.as_deref() == Some(command.get_program()));
         let node = &mut self.nodes[index];
         let log = std::fs::File::create(node.directory.join("log")).unwrap();
         let process = command
@@ -423,6 +424,17 @@ impl TestCluster {
     }
 
     fn write_config(&self, index: usize) {
+        self.write_config_for(index, false);
+    }
+
+    /// The scenarios' password is `secret`. The last release accepts it without the key, which it rejects.
+    fn password_lines(&self, is_released: bool) -> String {
+        let is_short = self.extra.contains("[security]") && !self.passwords.contains("characters_min");
+        let least = (is_short && !is_released).then_some("characters_min = 6\n");
+        least.unwrap_or_default().to_owned() + &self.passwords
+    }
+
+    fn write_config_for(&self, index: usize, is_released: bool) {
         let root = self.directory.path();
         let node = &self.nodes[index];
         let seed = |node: &Node| format!("\"127.0.0.1:{}\"", node.peer_port);
@@ -494,7 +506,7 @@ log_filter = "info,tim_node=debug"
             membership = self.membership,
             storage = self.storage,
             telemetry = self.telemetry,
-            passwords = self.passwords,
+            passwords = self.password_lines(is_released),
             listeners = self.listener_lines(node),
         );
         let sections =

@@ -28,7 +28,7 @@ const DISPLAY_NAME_BYTES_MAX: usize = 256;
 pub(super) struct Registration {
     /// Login name, 1 to 256 bytes.
     name: String,
-    /// Password, 1 to 256 bytes.
+    /// Password: at least `accounts.passwords.characters_min` (8) characters, and at most 256 bytes.
     password: String,
     /// Namespace of the login name. Clients must log in with the same domain.
     domain: Option<String>,
@@ -64,7 +64,7 @@ pub(super) enum AccountOrPage {
 /// A new password.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct Password {
-    /// 1 to 256 bytes.
+    /// At least `accounts.passwords.characters_min` (8) characters, and at most 256 bytes.
     password: String,
     /// Whether clients ask the user to replace it. It then needs at least 8 characters. Default: false.
     temporary: Option<bool>,

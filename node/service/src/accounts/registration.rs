@@ -43,7 +43,7 @@ impl Accounts {
             None
         };
         // Validates first, so that a malformed request does not count against the rate limit.
-        self.new_credentials(auth)?;
+        credentials(&self.runtime, auth)?;
         self.limits
             .address_rates
             .registrations
@@ -89,11 +89,13 @@ impl Accounts {
         profile: Vec<u8>,
     ) -> Result<AccountId, Error> {
         self.users.refuse_changes()?;
-        let (name, password) = self.new_credentials(auth)?;
+        let (name, password) = credentials(&self.runtime, auth)?;
         let id = name.id.clone();
         if self.records.has_row(&id).await? {
             return Err(Error::AccountExists);
         }
+        // After that check, because clients register before each login, also with an earlier short password.
+        check_new_password(&self.runtime.config.accounts.passwords, "auth.pwd", password)?;
         let provenance = match requester {
             Requester::Administrator => Provenance::Administrator,
             Requester::Client(_) => Provenance::Registration,
@@ -121,13 +123,6 @@ impl Accounts {
             }
             Created::Exists => Err(Error::AccountExists),
         }
-    }
-
-    /// Validates and returns the name and password of a new account.
-    fn new_credentials<'a>(&self, auth: &'a TimAuth) -> Result<(LoginName, &'a str), Error> {
-        let (name, password) = credentials(&self.runtime, auth)?;
-        check_new_password(&self.runtime.config.accounts.passwords, "auth.pwd", password)?;
-        Ok((name, password))
     }
 
     /// Creates an account with an imported hash. An existing account is left unchanged.

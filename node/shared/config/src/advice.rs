@@ -1,6 +1,6 @@
 //! The settings that weaken a default, which the status lists.
 
-use crate::{NodeConfig, Profile, Registration, TenantSettings, Users};
+use crate::{NodeConfig, Passwords, Profile, Registration, TenantSettings, Users};
 use tim_catalogue::Report;
 use tim_catalogue::node::DEFAULT_WEAKENED;
 
@@ -33,6 +33,11 @@ static RULES: &[Rule] = &[
         effect: "a JWT of the cluster's or a tenant's issuer logs in again after a forced logout",
     },
     Rule {
+        key: "accounts.passwords.characters_min",
+        applies: |config| config.accounts.passwords.characters_min < Passwords::default().characters_min,
+        effect: "users can choose passwords that are quickly guessed",
+    },
+    Rule {
         key: "accounts.registration",
         applies: |config| {
             config
@@ -52,6 +57,11 @@ static RULES: &[Rule] = &[
         effect: "a backend's login token can open an account that someone else has registered",
     },
     Rule {
+        key: "limits.failed_logins_per_account_per_hour",
+        applies: |config| config.limits.failed_logins_per_account_per_hour == 0,
+        effect: "many addresses can guess one account's password without a rate limit",
+    },
+    Rule {
         key: "limits.failed_logins_per_address_per_minute",
         applies: |config| config.limits.failed_logins_per_address_per_minute == 0,
         effect: "an address can guess passwords without a rate limit",
@@ -63,6 +73,14 @@ static RULES: &[Rule] = &[
                 && config.limits.registrations_per_address_per_minute == 0
         },
         effect: "open registration has no rate limit",
+    },
+    Rule {
+        key: "limits.stored_bytes_per_account_per_day",
+        applies: |config| {
+            config.limits.stored_bytes_per_account_per_day == 0
+                && config.limits.stored_bytes_per_account_max == 0
+        },
+        effect: "one account can fill the databases",
     },
     Rule {
         key: "mailboxes.total_bytes_max",
@@ -180,11 +198,14 @@ mod tests {
         let cases: &[&[(&str, &str)]] = &[
             &[("accounts.burn_unmarked_messages", "true")],
             &[("accounts.jwt.revocable", "false")],
+            &[("accounts.passwords.characters_min", "1")],
             &[open],
             &[("accounts.users", "anyone")],
             &[("admin.tim_api_accepts_registered_names", "true")],
+            &[("limits.failed_logins_per_account_per_hour", "0")],
             &[("limits.failed_logins_per_address_per_minute", "0")],
             &[("limits.registrations_per_address_per_minute", "0"), open],
+            &[("limits.stored_bytes_per_account_per_day", "0")],
             &[("mailboxes.total_bytes_max", "0")],
             &[("rooms.invitations_need_consent", "false")],
             &[("security.profile", "compatible")],
