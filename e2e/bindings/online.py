@@ -35,7 +35,7 @@ class Provider(tim.TokenProvider):
 @asynccontextmanager
 async def example_bot() -> AsyncIterator[str]:
     """Yields its account's ID, and then kills it."""
-    environment = {**os.environ, "TIM_PASSWORD": "secret", "TIM_STORE_KEY": KEY.hex()}
+    environment = {**os.environ, "TIM_PASSWORD": "my-secret", "TIM_STORE_KEY": KEY.hex()}
     process = await asyncio.create_subprocess_exec(sys.executable, "bot.py", URL, "echo", env=environment, stdout=PIPE)
     try:
         assert process.stdout
@@ -79,7 +79,7 @@ class Online(unittest.IsolatedAsyncioTestCase):
 
     async def test_optional_fields_cross_the_interface(self) -> None:
         async with await tim.Messenger.open(config("carol")) as carol:
-            await carol.register("carol", "secret", None)
+            await carol.register("carol", "my-secret", None)
             room = await carol.create_room("shop", True)
             await carol.update_room(room, tim.RoomChange(topic="market"))
             details = await carol.room(room)
@@ -96,7 +96,7 @@ class Online(unittest.IsolatedAsyncioTestCase):
 
     async def test_example_bot_answers_after_a_kill_and_the_removal_of_its_device(self) -> None:
         async with await tim.Messenger.open(config("alice")) as alice:
-            await alice.register("alice", "secret", None)
+            await alice.register("alice", "my-secret", None)
             answers = (event.item.text async for event in tim.events(alice) if isinstance(event, tim.Event.MESSAGE))
             async with example_bot() as bot:
                 await alice.add_friend(bot, "")
@@ -111,7 +111,7 @@ class Online(unittest.IsolatedAsyncioTestCase):
             async with await tim.Messenger.open_with(config("echo"), tim.Options(durable_events=True)) as killed:
                 self.assertTrue(await killed.fetch(AMPLE_MILLIS))
             async with await tim.Messenger.open(config("owner")) as owner:
-                await owner.login("echo", "secret")
+                await owner.login("echo", "my-secret")
                 [device] = [device for device in await owner.devices() if not device.is_current]
                 await owner.remove_device(device.id)
             async with example_bot():

@@ -25,7 +25,7 @@ const url = process.env.TIM_TEST_URL ?? "";
 const FILE = { name: "list.txt", mimeType: "text/plain", buffer: Buffer.from("eggs") };
 
 function startExample(program: string, ...args: string[]) {
-  const env = { ...process.env, TIM_STORE_KEY: randomBytes(32).toString("hex"), TIM_PASSWORD: "secret" };
+  const env = { ...process.env, TIM_STORE_KEY: randomBytes(32).toString("hex"), TIM_PASSWORD: "my-secret" };
   const child = spawn(program, args, { cwd: directory, env, stdio: ["pipe", "pipe", "inherit"] });
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text) => (output += text));

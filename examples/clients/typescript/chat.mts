@@ -3,7 +3,7 @@ import { Client, register } from "@timcluster/client";
 
 const url = process.argv[2] ?? "ws://127.0.0.1:5080/tim";
 async function logIn(name: string): Promise<Client> {
-  const credentials = { name: `${name}-${Date.now()}`, password: "secret" };
+  const credentials = { name: `${name}-${Date.now()}`, password: "my-secret" };
   await register(url, credentials);
   const client = new Client({ url, credentials, sync: true });
   return client.connect().then(() => client);

@@ -27,7 +27,7 @@ pub(crate) async fn issue(sandbox: &Sandbox, address: IpAddr) -> anyhow::Result<
 /// Polls until the TLS handshake succeeds. The kubelet's refresh of a mounted Secret cannot be watched.
 async fn until_believed(server: &Server) -> anyhow::Result<()> {
     let begin = Instant::now();
-    let credentials = Credentials::password("late", "secret", "");
+    let credentials = Credentials::password("late", "my-secret", "");
     let mut last_error = None;
     let polling = async {
         while let Err(error) = tim_client::register(server, &credentials, Encoding::Thrift).await {

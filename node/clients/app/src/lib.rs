@@ -9,7 +9,7 @@
 //!
 //! # async fn run(key: Vec<u8>) -> tim_app::Result<()> {
 //! let messenger = Messenger::open(Config::new("ws://127.0.0.1:5080", "bot.db", key)).await?;
-//! messenger.login("bot".into(), "secret".into()).await?;
+//! messenger.login("bot".into(), "my-secret".into()).await?;
 //! loop {
 //!     if let Event::Message { conversation, item } = messenger.next_event().await? {
 //!         let echo = Outgoing::text(item.text.unwrap_or_default());

@@ -44,6 +44,8 @@ const SENTENCES = new Map([
     "TIM-P213",
     t`Your recovery key cannot log in. Log in to your account on your own server, or ask its administrator.`,
   ],
+  ["TIM-P225", t`You have sent too much today. Try again later.`],
+  ["TIM-P226", t`This message is too long. Split it.`],
   ["password 4102", t`The password is wrong.`],
   ["password 4105", t`The password is wrong.`],
   ["stream 4104", t`This is not a stream ID.`],

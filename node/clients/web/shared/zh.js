@@ -703,6 +703,7 @@ export default {
     "对方的服务器不加密连接，本页面无法使用。",
   "This message is too long. Split it.": "消息过长。请分开发送。",
   "You have added too many private contacts today. Try again tomorrow.": "今天添加的私密联系人过多。请明天再试。",
+  "You have sent too much today. Try again later.": "你今天发送的内容过多，请稍后再试。",
   "You can write once your invitation is accepted.": "对方接受邀请后即可发送消息。",
   "Your invitation has expired. Create a new one.": "你的邀请已过期。请创建新的邀请。",
   "This private contact has ended. Exchange a new invitation.": "此私密联系已结束。请重新交换邀请。",

@@ -137,7 +137,7 @@ impl Site {
 fn as_author<T>(url: &str, is_new: bool, work: impl AsyncFnOnce(&Client, &Chat) -> T) -> T {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let server = Server::at([url.parse().unwrap()]);
-        let credentials = Credentials::password("author", "secret", "");
+        let credentials = Credentials::password("author", "my-secret", "");
         if is_new {
             register(&server, &credentials, Encoding::Thrift).await.unwrap();
         }

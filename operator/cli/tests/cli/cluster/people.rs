@@ -226,7 +226,7 @@ fn public_cluster_admits_users_with_a_code_and_gets_no_advice() {
     assert!(bench.status.success(), "{bench:?}");
     let code = output(&["invitations", "create", "--uses", "3", "--expires-in", "2d"]);
     // The CLI does not record accounts with a chosen password, so each has to look the other up.
-    std::fs::write(place.folder.path().join("password"), "secret\n").unwrap();
+    std::fs::write(place.folder.path().join("password"), "my-secret\n").unwrap();
     let login = ["--password-file", "password", "--invitation-code", code.trim()];
     let chat =
         |name: &str, peer: &str| place.start(&[&["chat", "--as", name, peer][..], &login[..]].concat());

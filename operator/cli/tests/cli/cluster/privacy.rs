@@ -162,18 +162,18 @@ fn changed_identity_stops_messages_and_account_is_deleted(place: &Place) {
     assert!(!alice.output().contains("stored"));
     alice.type_line("/accept");
     bob.await_output("alice: after the reset");
-    for line in ["/password", "chosen", "chosen"] {
+    for line in ["/password", "chosen by bob", "chosen by bob"] {
         bob.type_line(line);
     }
     assert_eq!(bob.await_end().code(), Some(0), "{}", bob.errors());
 
     let mut bob = chat(place, "--as bob alice --password-file -");
-    for line in ["chosen", "/delete-account", "wrong"] {
+    for line in ["chosen by bob", "/delete-account", "wrong"] {
         bob.type_line(line);
     }
     note(&bob, "deletion failed");
     bob.type_line("/delete-account");
-    bob.type_line("chosen");
+    bob.type_line("chosen by bob");
     assert_eq!(bob.await_end().code(), Some(0), "{}", bob.errors());
     note(&bob, "your account was deleted");
     assert_eq!(alice.finish().code(), Some(0));

@@ -73,7 +73,7 @@ impl MailboxHost for LastWeek {
 
 async fn expired_invitation(url: String) -> String {
     let server: Server = url.parse().unwrap();
-    let credentials = Credentials::password("dave", "secret", "");
+    let credentials = Credentials::password("dave", "my-secret", "");
     let account = tim_client::register(&server, &credentials, Encoding::Json)
         .await
         .unwrap();

@@ -134,7 +134,7 @@ async fn send(
 }
 
 async fn person(server: &Server, name: &str) -> (Client, Events, String) {
-    let credentials = Credentials::password(name, "secret", "tlnet.top");
+    let credentials = Credentials::password(name, "my-secret", "tlnet.top");
     let node = register(server, &credentials, Encoding::Thrift).await.unwrap();
     let mut options = Options::new(server.clone(), credentials);
     options.ping_interval = Duration::from_secs(1);
