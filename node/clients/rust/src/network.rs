@@ -12,7 +12,8 @@
 //! use tim_client::{Client, Credentials, Options};
 //!
 //! # async fn run(friend: String, key: RecoveryKey) -> anyhow::Result<()> {
-//! let options = Options::new("ws://127.0.0.1:5080".parse()?, Credentials::password("alice", "my-secret", ""));
+//! let credentials = Credentials::password("alice", "my-secret", "");
+//! let options = Options::new("ws://127.0.0.1:5080".parse()?, credentials);
 //! let (owner, _) = Client::connect(options.clone()).await?;
 //! // On a second host, also poll `network` until the state is `Active`.
 //! owner.join_network(&key, Join::default()).await?;

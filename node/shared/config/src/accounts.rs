@@ -151,7 +151,7 @@ impl Registration {
     }
 }
 
-/// Section `[accounts.passwords]`: the length of new passwords, and argon2id hashing, which runs off the I/O threads.
+/// Section `[accounts.passwords]`: the length of new passwords, and argon2id hashing.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]

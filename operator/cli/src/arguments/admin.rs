@@ -30,7 +30,7 @@ pub struct NewAccountOptions {
     /// Name that other users see (default: the account ID)
     #[arg(long, value_name = "TEXT", requires = "name")]
     pub display_name: Option<String>,
-    /// File with its password of 8 or more characters; - is standard input (default: TIM_PASSWORD, or a prompt)
+    /// File with its password (8+ characters); - is standard input (default: TIM_PASSWORD, or a prompt)
     #[arg(long, value_name = "FILE", requires = "name")]
     pub password_file: Option<PathBuf>,
 }
