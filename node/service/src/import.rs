@@ -9,6 +9,8 @@ mod messages;
 mod resolver;
 mod state;
 
+pub use resolver::NUMBER_IN_KEYED_CLUSTER;
+
 use crate::accounts::Accounts;
 use crate::attachments::{Attachments, UploadBody};
 use crate::error::Error;

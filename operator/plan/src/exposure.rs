@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use tim_catalogue::{Report, configuration, kubernetes};
+use tim_catalogue::{Report, configuration, kubernetes_exposure};
 use tim_config::TrustedProxy;
 use tim_crds::{
     TimCluster,
@@ -36,7 +36,7 @@ impl Entry {
         (self.proxies.is_empty() || self.invalid_proxy().is_some()).then(|| {
             let observed =
                 format!("{lack}; {edit}list the addresses of the proxy that terminates TLS in {field}");
-            Report::new(&kubernetes::EXPOSED_WITHOUT_TLS, observed)
+            Report::new(&kubernetes_exposure::EXPOSED_WITHOUT_TLS, observed)
         })
     }
 }

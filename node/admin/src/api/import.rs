@@ -162,6 +162,9 @@ pub fn id_text(ids: &IdScheme, id: &ImportedId) -> Result<String, &'static str> 
             return Err("with accounts.ids = \"names\", an ID is a name; write it as a string");
         }
     };
+    if ids.without_key().is_some() {
+        return Err(tim_node_service::NUMBER_IN_KEYED_CLUSTER);
+    }
     ids.id_of_number(number).ok_or(
         "the number's check byte does not match; set accounts.seed or accounts.mask_seed to upstream tim's value, \
          and check that the export did not round the number",

@@ -238,7 +238,9 @@ impl PasswordVerifier {
         self.runtime.metrics.password_checked("hash");
         let domain = auth.domain.as_deref().unwrap_or_default();
         let found = stored.clone().map(|text| {
-            let before = imported::before_password(&self.runtime, id, domain, &text);
+            let name = auth.name.as_deref().unwrap_or_default();
+            let hashed = imported::hashed_id(&self.runtime, id, name, domain);
+            let before = imported::before_password(&self.runtime, &hashed, domain, &text);
             Stored::of(text, || before)
         });
         if !self.workers.verify(requester, password.to_owned(), found).await? {

@@ -79,6 +79,10 @@ pub(super) struct Resolver {
     pub(super) rooms: BTreeMap<RoomId, Option<Tenant>>,
 }
 
+/// Why an account cannot be imported by its number.
+pub const NUMBER_IN_KEYED_CLUSTER: &str = "upstream tim's number is a derived ID, which no login name has in this cluster; \
+    give the name instead, or set accounts.ids to derived in a cluster without accounts";
+
 /// Returns the ID that a text or upstream tim's number stands for.
 fn given_id(ids: &IdScheme, text: &str) -> Result<String, String> {
     if ids.is_address(text) || ids.is_network_room(text) {
@@ -102,6 +106,10 @@ pub(super) fn resolve_account(ids: &IdScheme, id: &Id) -> Result<LoginName, Stri
         Id::Text(text) => given_id(ids, text)?,
         Id::Number(number) => given_id(ids, &number.to_string())?,
     };
+    let is_number = !matches!(id, Id::Text(given) if *given == text);
+    if is_number && ids.without_key().is_some() {
+        return Err(NUMBER_IN_KEYED_CLUSTER.to_owned());
+    }
     let id = AccountId::new(text).map_err(|error| error.to_string())?;
     Ok(LoginName::from(id))
 }

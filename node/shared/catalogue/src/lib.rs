@@ -19,6 +19,7 @@ pub mod configuration;
 pub mod kubernetes;
 pub mod kubernetes_backup;
 pub mod kubernetes_databases;
+pub mod kubernetes_exposure;
 pub mod kubernetes_rollout;
 pub mod node;
 pub mod protocol;
@@ -43,6 +44,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         kubernetes_backup::ALL,
         kubernetes_rollout::ALL,
         kubernetes_databases::ALL,
+        kubernetes_exposure::ALL,
         command_line::ALL,
         administration::ALL,
     ]

@@ -108,6 +108,16 @@ impl IdScheme {
         }
     }
 
+    /// Returns the scheme without [`Self::with_key`], if that applies.
+    #[must_use]
+    pub fn without_key(&self) -> Option<Self> {
+        let is_keyed = self.key.is_some() && !self.free_form;
+        is_keyed.then(|| Self {
+            key: None,
+            ..self.clone()
+        })
+    }
+
     /// Uses login names as account IDs.
     #[must_use]
     pub fn with_names_as_ids(self) -> Self {

@@ -84,6 +84,20 @@ async fn joiner_is_refused_with_the_reason_until_it_is_corrected() {
 }
 
 #[tim_macros::scenario]
+async fn empty_data_centre_takes_the_id_format_of_the_first() {
+    let mut sites = Deployment::prepare(&[1, 2]);
+    // By itself, it would use keyed IDs.
+    sites[WEST].extra = "[security]\n".to_owned();
+    sites.run(EAST).await;
+    let alice = sites[EAST].register(0, "alice").await;
+    sites.run_all().await;
+    for index in [0, 1] {
+        let mut client = crate::support::raw::Raw::connect(sites[WEST].port(index)).await;
+        assert_eq!(client.login("alice", "secret").await.n.as_ref(), Some(&alice));
+    }
+}
+
+#[tim_macros::scenario]
 #[ignore = "slow"]
 async fn lost_data_centre_is_retired_for_good() {
     let mut sites = Deployment::prepare(&[1, 2, 1]);

@@ -67,8 +67,9 @@ async fn history(cluster: &TestCluster, receiver: &str) -> Vec<(i64, Option<Stri
 #[ignore = "starts processes"]
 async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
     let mut source = TestCluster::prepare(1, &["d0", "d1"]).steady().federated();
+    // The target takes the ID format from the backup.
     source.extra = format!(
-        "[backup]\ndirectory = {:?}\n",
+        "[accounts]\nids = \"keyed\"\n[backup]\ndirectory = {:?}\n",
         source.directory.path().join("backups")
     );
     source.run_all().await;

@@ -374,18 +374,18 @@ impl Session<'_> {
         let own = self.accounts.of(self.client.node());
         if self.address.is_some() {
             self.note(&format!("the hosts of {peer} do not know that address"));
-        } else if self.people.names_tell_nothing() {
-            self.note(&format!(
-                "\"{peer}\" is not a known address or name; your address is {}",
-                self.client.node()
-            ));
-        } else {
-            self.note(&format!(
-                "{peer} is not registered yet: run tim chat --as {peer} {own} in another terminal, or \
-                 register as {peer} at {}",
-                self.chat_page
-            ));
+            return;
         }
+        let mut text = format!(
+            "{peer} is not registered yet: run tim chat --as {peer} {own} in another terminal, or \
+             register as {peer} at {}",
+            self.chat_page
+        );
+        // The server may not find accounts by name.
+        if self.people.names_tell_nothing() {
+            text += &format!(" (if it is, use its address; yours is {})", self.client.node());
+        }
+        self.note(&text);
     }
 
     async fn befriend(&mut self) {

@@ -233,8 +233,12 @@ fn imported_account_logs_in_with_its_old_password() {
     runtime.block_on(async {
         let wrong = log_in(&url, "another").await;
         assert!(matches!(wrong, Err(ConnectError::LoginRefused(_))), "{wrong:?}");
-        let account = IdScheme::default().account_id("bob", "example.org");
-        assert_eq!(log_in(&url, "of before").await.unwrap(), account);
+        let derived = IdScheme::default().account_id("bob", "example.org");
+        assert_ne!(
+            log_in(&url, "of before").await.unwrap(),
+            derived,
+            "a new cluster has keyed IDs"
+        );
     });
     assert_eq!(place.exit_code(&["down"]), 0);
 }

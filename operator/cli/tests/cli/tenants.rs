@@ -8,7 +8,9 @@ use std::path::Path;
 
 fn start() -> Place {
     let place = Place::with_example();
-    let settings = "      tenants: {enabled: true}\n      accounts: {deletion: {settle_seconds: 1}}\n";
+    // The two clusters have different storage keys.
+    let settings =
+        "      tenants: {enabled: true}\n      accounts: {ids: derived, deletion: {settle_seconds: 1}}\n";
     place.edit("    inline:\n", &format!("    inline:\n{settings}"));
     let up = place.run(&["up", "chat.yaml", "--detach", "--replicas", "1"]);
     assert_eq!(up.status.code(), Some(0), "{up:?}");

@@ -96,6 +96,8 @@ fn upstream_number_is_converted_and_valid_ids_keep_their_meaning() {
     let quoted = format!("\"{number}\"");
     for json in [number.as_str(), quoted.as_str()] {
         assert_eq!(id(&derived, json).unwrap(), "UHuS8PoK2LX");
+        let error = id(&IdScheme::default().with_key([7; 16]), json).unwrap_err();
+        assert!(error.contains("set accounts.ids to derived"), "{error}");
         let error = id(&IdScheme::with_mask_seed("j"), json).unwrap_err();
         assert!(error.contains("accounts.seed or accounts.mask_seed"), "{error}");
     }

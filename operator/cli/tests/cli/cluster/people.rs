@@ -192,7 +192,7 @@ fn local_accounts_resolve_with_secret_id_scheme() {
     one_node(&place);
     let mut alice = place.start(&["chat", "--as", "alice", "bob"]);
     alice.type_line("one");
-    await_that("told", || alice.errors().contains("is not a known address"));
+    await_that("told", || alice.errors().contains("is not registered yet"));
     let mut bob = place.start(&["chat", "--as", "bob", "alice"]);
     bob.await_output("alice: one");
     for chat in [&mut alice, &mut bob] {
@@ -206,7 +206,7 @@ fn local_accounts_resolve_with_secret_id_scheme() {
 fn public_cluster_admits_users_with_a_code_and_gets_no_advice() {
     let place = place();
     let file = std::fs::read_to_string(place.file()).unwrap();
-    let public = "      security: {profile: public}\n      accounts: {ids: keyed}\n";
+    let public = "      security: {profile: public}\n";
     std::fs::write(place.file(), file + public).unwrap();
     let url = one_node(&place);
     let status = place.await_healthy(1);
@@ -232,7 +232,7 @@ fn public_cluster_admits_users_with_a_code_and_gets_no_advice() {
         |name: &str, peer: &str| place.start(&[&["chat", "--as", name, peer][..], &login[..]].concat());
     let mut alice = chat("alice", "bob");
     alice.type_line("one");
-    await_that("told", || alice.errors().contains("is not a known address"));
+    await_that("told", || alice.errors().contains("is not registered yet"));
     let mut bob = chat("bob", "alice");
     bob.await_output("alice: one");
     for chat in [&mut alice, &mut bob] {
