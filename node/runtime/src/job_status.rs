@@ -23,6 +23,7 @@ const LISTED_FROM: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     AccountDeletion,
+    RoomErasure,
     Retention,
     FileCollection,
     MailboxExpiry,
@@ -50,8 +51,9 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::AccountDeletion,
+        Self::RoomErasure,
         Self::Retention,
         Self::FileCollection,
         Self::MailboxExpiry,
@@ -94,6 +96,7 @@ impl Kind {
             | Self::OnlineMigration => true,
             // These stop at the first error that shows an outage.
             Self::RowExpiry
+            | Self::RoomErasure
             | Self::RewindRepair
             | Self::LostAccounts
             | Self::KeyEpochs
@@ -113,6 +116,7 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Self::AccountDeletion => "account deletion",
+            Self::RoomErasure => "room erasure",
             Self::Retention => "retention",
             Self::FileCollection => "file collection",
             Self::MailboxExpiry => "mailbox expiry",

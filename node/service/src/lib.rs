@@ -17,6 +17,7 @@ mod command;
 mod content;
 pub mod declared_rooms;
 pub mod default_rooms;
+mod deleted_rooms;
 mod draft;
 mod error;
 mod events;

@@ -16,6 +16,9 @@ pub fn list() -> Vec<Task> {
         Task::job(Kind::AccountDeletion, "Erases the data of deleted accounts")
             .after(may_change_data)
             .runs(|service| deletion::run(Arc::clone(&service.accounts))),
+        Task::job(Kind::RoomErasure, "Erases the content of deleted rooms")
+            .after(may_change_data)
+            .runs(|service| crate::deleted_rooms::run(Arc::clone(&service.runtime))),
         Task::job(Kind::SegmentIndex, "Records where each account's messages are")
             .after(may_change_data)
             .runs(|service| deletion::segments::run(Arc::clone(&service.runtime))),

@@ -227,6 +227,7 @@ mod messenger {
 mod privacy {
     //! End-to-end encryption, push notifications, export and key rotation.
     mod client;
+    mod deleted_rooms;
     mod erasure;
     mod fetch;
     mod keys;

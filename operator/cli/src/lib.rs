@@ -214,7 +214,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         Verb::Url(url) => verbs::url::run(terminal, global, &url).await,
         Verb::Accounts(accounts) => verbs::accounts::run(terminal, global, &accounts).await,
         Verb::Bots(bots) => verbs::bots::run(terminal, global, &bots.action).await,
-        Verb::Rooms(rooms) => verbs::lists::rooms(terminal, global, &rooms.action).await,
+        Verb::Rooms(rooms) => verbs::rooms::run(terminal, global, &rooms.action).await,
         Verb::BulkImport(import) => verbs::bulk_import::run(terminal, global, &import).await,
         Verb::Invitations(codes) => verbs::invitations::run(terminal, global, &codes.action).await,
         Verb::Reports(abuse) => verbs::abuse_reports::run(terminal, global, &abuse.action).await,

@@ -30,6 +30,10 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             "bulk-import.schema.json",
             schemars::schema_for!(BulkImportDocument),
         ),
+        (
+            "room-erasure.schema.json",
+            schemars::schema_for!(crate::verbs::rooms::RoomErasureDocument),
+        ),
         ("crossings.schema.json", schemars::schema_for!(CrossingsDocument)),
         ("inference.schema.json", schemars::schema_for!(InferenceDocument)),
         ("explain.schema.json", schemars::schema_for!(ExplainDocument)),

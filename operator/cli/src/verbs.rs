@@ -23,6 +23,7 @@ pub mod recover;
 pub mod repartition;
 pub mod replace;
 pub mod report;
+pub mod rooms;
 pub mod rotate;
 pub mod scale;
 pub mod secret;

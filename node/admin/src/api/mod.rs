@@ -23,6 +23,7 @@ mod conversations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod declarations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod deleted_rooms;
 mod deletions;
 mod described_names;
 mod devices;

@@ -4,9 +4,9 @@
 use super::route::Route;
 use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, declarations,
-    deletions, devices, federation, history, identities, import, invitation_codes, invitations, lists,
-    messages, moderation, permissions, pins, push, reports, rewinds, rooms, rosters, send, sessions, storage,
-    streamed_messages, tenant_data, tenants, unread, virtual_rooms,
+    deleted_rooms, deletions, devices, federation, history, identities, import, invitation_codes,
+    invitations, lists, messages, moderation, permissions, pins, push, reports, rewinds, rooms, rosters,
+    send, sessions, storage, streamed_messages, tenant_data, tenants, unread, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -91,6 +91,7 @@ routes! {
     rooms::find:                        Read,    OwnTenant, NoBots;
     rooms::change:                      Operate, OwnTenant, NoBots;
     rooms::cancel:                      Operate, OwnTenant, NoBots;
+    deleted_rooms::erase:               Admin,   NoTenants, NoBots;
     rooms::fellow_members:              Read,    OwnTenant, BotAccounts;
     rooms::members:                     Read,    OwnTenant, NoBots;
     rooms::pull:                        Operate, OwnTenant, NoBots;

@@ -1,10 +1,10 @@
-//! The steps of account deletion, and retention.
+//! The steps of account deletion, the erasure of deleted rooms, and retention.
 
 use super::Databases;
 use super::forward::forward;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq, Slot};
 use tim_core::placement;
 use tim_store::job::KeyCursor;
 use tim_store::{
@@ -29,6 +29,10 @@ forward! {
         => erase::entries, write(&conversation.0);
     pub fn erase_room_details(conversation: &ConversationId, behind: Seq) -> Option<Seq>
         => erase::room_details, write(&conversation.0);
+    pub fn erase_room_content(conversation: &ConversationId, behind: Seq, settled_ns: i64) -> erase::RoomErasure
+        => erase::room_content, write(&conversation.0);
+    pub fn count_earlier_rooms(from: Slot) -> (usize, Slot) => erase::count_earlier_rooms, read_slot(from);
+    pub fn queue_earlier_rooms(from: Slot) -> (usize, Slot) => erase::queue_earlier_rooms, write_slot(from);
     pub fn remove_grants(conversation: &ConversationId, deletion: &Deletion) -> Removal
         => grant::remove, write(&conversation.0);
     pub fn remove_traces(conversation: &ConversationId, account: &AccountId) -> Removal

@@ -843,4 +843,14 @@ causes! {
         remedy: "make the issuer set iat to the current Unix time in seconds",
         severity: Stays,
     }
+
+    DELETED_ROOMS_KEPT = "TIM-N275" {
+        name: "deleted_rooms_kept",
+        reason: "DeletedRoomsKept",
+        what: "The databases still hold the messages of deleted rooms.",
+        why: "The rooms were deleted below feature level 8, and an upgrade erases nothing by itself.",
+        meaning: "This is advice, and does not affect health. No user can read those messages, but backups contain them.",
+        remedy: "run tim rooms erase-deleted in each data centre, which cannot be undone",
+        severity: Stays,
+    }
 }

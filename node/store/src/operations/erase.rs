@@ -20,6 +20,7 @@
 //! retried later. Steps that hide or overwrite content run at once.
 
 mod cursors;
+mod deleted_room;
 mod details;
 mod entries;
 mod freed_id;
@@ -38,6 +39,7 @@ use crate::sql::transaction::Transaction;
 use crate::tables::{conversation, key_epoch, replica};
 
 pub use cursors::remove_cursors;
+pub use deleted_room::{RoomErasure, count_earlier_rooms, queue_earlier_rooms, room_content};
 pub use details::room_details;
 pub use entries::entries;
 pub use freed_id::hide_history;

@@ -1,11 +1,15 @@
 //! The rows of the [account index](crate::account_index), which several operations write.
 
 use tim_core::conversation::Room;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
 
 use crate::sql::column::{Flag, KeyedId, RowSlot};
 use crate::sql::entity;
 use crate::sql::keys::RowKey;
+
+/// From this level on, a cancelled room is listed for erasure.
+pub const ROOM_ERASURE_LEVEL: FeatureLevel = FeatureLevel(8);
 
 /// What a list holds. The numbers are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +21,10 @@ pub enum Kind {
     Rooms = 3,
     /// Accounts that are being deleted.
     Deletions = 4,
+    /// Cancelled rooms whose content awaits its erasure.
+    DeletedRooms = 5,
+    /// Cancelled rooms whose content has been erased.
+    ErasedRooms = 6,
 }
 
 /// A row's version is at least that of its subject times this. The numbers in between count the changes of
@@ -43,8 +51,10 @@ impl IndexRow {
         version: i64,
     ) -> Option<Self> {
         let is_same = |before: &Room| {
+            if before.cancelled || room.cancelled {
+                return before.cancelled == room.cancelled;
+            }
             before.founder == room.founder
-                && before.cancelled == room.cancelled
                 && before.private == room.private
                 && (room.private || before.profile.topic == room.profile.topic)
         };
@@ -56,6 +66,37 @@ impl IndexRow {
             is_pending: !room.cancelled,
             version: version.saturating_mul(VERSION_STEP),
         })
+    }
+
+    /// Like [`Self::of_room`] for a change that this cluster makes now, so that a cancellation queues the
+    /// room's erasure.
+    pub(crate) fn of_changed_room(
+        level: FeatureLevel,
+        key: (Slot, RowKey),
+        before: Option<&Room>,
+        room: &Room,
+        version: i64,
+    ) -> Option<Self> {
+        let row = Self::of_room(key, before, room, version)?;
+        if room.cancelled && level >= ROOM_ERASURE_LEVEL {
+            return Some(Self::of_deleted_room(key, Kind::DeletedRooms, version));
+        }
+        Some(row)
+    }
+
+    pub(crate) fn of_deleted_room((slot, subject): (Slot, RowKey), kind: Kind, version: i64) -> Self {
+        Self {
+            slot,
+            subject,
+            kind: kind as i16,
+            version: version.saturating_mul(VERSION_STEP),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether it records a room's erasure, which the room's own row does not show.
+    pub(crate) fn is_of_deleted_room(&self) -> bool {
+        self.kind == Kind::DeletedRooms as i16 || self.kind == Kind::ErasedRooms as i16
     }
 
     pub(crate) fn decode(row: &entity::AccountIndex) -> Self {

@@ -16,7 +16,7 @@ use tim_core::tenant::Tenant;
 use crate::sql::index_row::IndexRow;
 use crate::tables::account_row::AccountPosition;
 
-pub use crate::sql::index_row::Kind;
+pub use crate::sql::index_row::{Kind, ROOM_ERASURE_LEVEL};
 pub(crate) use backfill::rows_of;
 pub use backfill::{index_slots, indexed_until, record_indexed};
 pub use page::{count_in_range, list_in_range};
@@ -41,7 +41,7 @@ pub enum Subject {
 #[derive(Debug, Clone)]
 pub struct Indexed {
     pub position: AccountPosition,
-    /// `None` if it is deleted, cancelled or damaged.
+    /// `None` if it is deleted or damaged, or cancelled and not in [`Kind::DeletedRooms`].
     pub subject: Option<Subject>,
     row: IndexRow,
 }

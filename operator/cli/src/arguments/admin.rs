@@ -103,6 +103,11 @@ Examples
   tim rooms list
   tim rooms list --domain shop --limit 0 --output name")]
     List(ListArguments),
+    /// Erase the messages of the rooms that were deleted before feature level 8
+    #[command(before_help = "\
+Examples
+  tim rooms erase-deleted              erase them permanently, in this data centre")]
+    EraseDeleted(AdminOptions),
 }
 
 /// `tim bots create`.

@@ -258,7 +258,7 @@ Examples
   tim bots create helper               print BOT_ACCOUNT and BOT_TOKEN of a new bot
   tim bots create helper --webhook http://127.0.0.1:8000/    also print BOT_SECRET")]
     Bots(BotsArguments),
-    /// List rooms
+    /// List rooms, and erase deleted ones
     #[command(before_help = "\
 Examples
   tim rooms list                       list the first 100 rooms

@@ -1,7 +1,7 @@
 //! `tim accounts list`, `tim bots list` and `tim rooms list`.
 
 use crate::admin_api::{Call, Endpoint, with_query};
-use crate::arguments::{AdminOptions, Global, ListOptions, RoomsAction};
+use crate::arguments::{AdminOptions, Global, ListArguments, ListOptions};
 use crate::exit::Exit;
 use crate::failure::Outcome;
 use crate::output::{OutputFormat, write_document};
@@ -105,11 +105,7 @@ pub(super) async fn accounts(
 }
 
 /// Lists the rooms.
-///
-/// # Errors
-/// The node is unreachable or refuses the request.
-pub async fn rooms(terminal: &Terminal, global: &Global, action: &RoomsAction) -> Outcome {
-    let RoomsAction::List(arguments) = action;
+pub(super) async fn rooms(terminal: &Terminal, global: &Global, arguments: &ListArguments) -> Outcome {
     let list = fetch(terminal, global, "/rooms", (&arguments.list, &arguments.admin)).await?;
     let headings = ["ROOM", "DOMAIN", "TOPIC", "FOUNDER", "MEMBERS", "CREATED"];
     print(terminal, global.output, &list, headings, |item: &RoomItem| {

@@ -96,6 +96,7 @@ const CALLS: [&[&str]; 63] = [
     &["reports", "list"],
     &["tenants", "check"],
     &["rooms", "list"],
+    &["rooms", "erase-deleted"],
     &["url"],
     &["bench", "--duration", "1s"],
     &["logs"],

@@ -41,6 +41,10 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
         &["bulk-import", examples.join("sample.jsonl").to_str().unwrap()],
     );
     let rooms = document(&old, "room-list", &["rooms", "list"]);
+    assert_eq!(
+        document(&old, "room-erasure", &["rooms", "erase-deleted"])["rooms"],
+        0
+    );
     assert_eq!(rooms["items"][0]["room"], imported["rooms"][0]["room"]);
     let first = document(&old, "account-list", &["accounts", "list", "--limit", "2"]);
     let rest = document(

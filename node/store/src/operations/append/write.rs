@@ -11,7 +11,7 @@ use super::load::Target;
 use super::signed::SignedWrites;
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::error::StoreError;
-use crate::sql::index_row::IndexRow;
+use crate::sql::index_row::{self, IndexRow, ROOM_ERASURE_LEVEL};
 use crate::sql::invalidations::CONVERSATION_KINDS;
 use crate::sql::log::{self, Replacement};
 use crate::sql::schema::{LANE, ROOM_RELATIONS};
@@ -81,6 +81,7 @@ impl Writes {
                 .push(key_epoch::row((one.slot, one.conversation), state));
         }
         self.add_room(database, one, state, before)?;
+        self.add_late_content(database, one, verdicts, before);
         for (place, (verdict, message)) in verdicts.iter().zip(&one.messages).enumerate() {
             let Verdict::Store { entry, .. } = verdict else {
                 continue;
@@ -118,6 +119,34 @@ impl Writes {
         Ok(())
     }
 
+    /// Queues a deleted room's erasure again if another data centre's content arrives after the cancellation.
+    fn add_late_content(
+        &mut self,
+        database: &Database,
+        one: &Prepared<'_>,
+        verdicts: &[Verdict],
+        before: Option<&ConversationState>,
+    ) {
+        let Some(before) = before.filter(|before| before.room.as_ref().is_some_and(|room| room.cancelled))
+        else {
+            return;
+        };
+        let key = (one.slot, one.conversation);
+        let is_content = |verdict: &Verdict| matches!(verdict, Verdict::Store { entry, .. } if entry.kind.ends_with_room());
+        // A row of the same commit means that the room is no longer cancelled.
+        if database.features().level() >= ROOM_ERASURE_LEVEL
+            && verdicts.iter().any(is_content)
+            && self.indexed.last().is_none_or(|row| row.key() != key)
+        {
+            let version = before.version.next().0.cast_signed();
+            self.indexed.push(IndexRow::of_deleted_room(
+                key,
+                index_row::Kind::DeletedRooms,
+                version,
+            ));
+        }
+    }
+
     fn add_room(
         &mut self,
         database: &Database,
@@ -131,7 +160,8 @@ impl Writes {
             let before = before.map(|before| &**before);
             self.rooms
                 .push(room::row(database, one.slot, &one.conversation, room, version)?);
-            self.indexed.extend(IndexRow::of_room(
+            self.indexed.extend(IndexRow::of_changed_room(
+                database.features().level(),
                 (one.slot, one.conversation),
                 before,
                 room,

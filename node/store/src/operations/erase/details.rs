@@ -1,12 +1,13 @@
 //! Erases the topic and the other details of a room whose last member has been deleted.
 
-use tim_core::conversation::{Room, RoomProfile, Write};
-use tim_core::id::{ConversationId, Epoch, Seq};
+use tim_core::conversation::{ConversationState, Room, RoomProfile, Write};
+use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 
 use super::entries::scrub_events;
 use super::room::replace_room;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
+use crate::sql::keys::RowKey;
 use crate::sql::schema::ROOM_RELATIONS;
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
@@ -42,41 +43,66 @@ async fn room_details_in(
     let Some((state, true)) = conversation::lock(transaction, id).await? else {
         return Ok(None);
     };
-    let (slot, key) = transaction.database.key_of(id);
-    let mut keys = KeyRows::new();
-    keys.row().number(0).number(slot.0.into()).bytes(&key);
-    let room = room::find_by(transaction, keys, |_| key)
-        .await?
-        .pop()
-        .map(|(_, room)| room);
+    let room = find_room(transaction, transaction.database.key_of(id)).await?;
     let Some(room) = room.filter(|room| room.cancelled && room.profile != RoomProfile::default()) else {
         return Ok(None);
     };
     if state.replica.is_some() && behind < state.head {
         let until = Seq(behind.0 + PAGE_EVENTS);
-        scrub_events(transaction, id, (behind, until), &|record| {
-            let mut left = record.clone();
-            left.header
-                .writes
-                .retain(|write| !matches!(write, Write::Profile(_)));
-            (left != *record).then_some(left)
-        })
-        .await?;
+        scrub_profile(transaction, id, (behind, until)).await?;
         return Ok(Some(until));
     }
+    replace_profile(transaction, id, &state, &room, RoomProfile::default()).await?;
+    Ok(None)
+}
+
+pub(super) async fn find_room(
+    transaction: &Transaction,
+    (slot, key): (Slot, RowKey),
+) -> Result<Option<Room>, StoreError> {
+    let mut keys = KeyRows::new();
+    keys.row().number(0).number(slot.0.into()).bytes(&key);
+    let found = room::find_by(transaction, keys, |_| key).await?.pop();
+    Ok(found.map(|(_, room)| room))
+}
+
+/// Removes the details from the events of a range of entries.
+pub(super) async fn scrub_profile(
+    transaction: &mut Transaction,
+    id: &ConversationId,
+    range: (Seq, Seq),
+) -> Result<(), StoreError> {
+    scrub_events(transaction, id, range, &|record| {
+        let mut left = record.clone();
+        left.header
+            .writes
+            .retain(|write| !matches!(write, Write::Profile(_)));
+        (left != *record).then_some(left)
+    })
+    .await
+}
+
+/// Replaces the details in the row of a locked room.
+pub(super) async fn replace_profile(
+    transaction: &mut Transaction,
+    id: &ConversationId,
+    state: &ConversationState,
+    room: &Room,
+    profile: RoomProfile,
+) -> Result<(), StoreError> {
     let left = Room {
-        profile: RoomProfile::default(),
+        profile,
         ..room.clone()
     };
-    let changed = conversation::row(transaction, id, &state, ROOM_RELATIONS);
+    let changed = conversation::row(transaction, id, state, ROOM_RELATIONS);
     transaction.upsert(vec![changed]).await?;
+    let key = transaction.database.key_of(id);
     replace_room(
         transaction,
-        (slot, key),
-        &room,
+        key,
+        room,
         &left,
         state.version.next().0.cast_signed(),
     )
-    .await?;
-    Ok(None)
+    .await
 }

@@ -201,7 +201,7 @@ async fn erase_reactions(
 }
 
 /// The entries are not new, so no session has to look for them.
-async fn replace_entries(
+pub(super) async fn replace_entries(
     transaction: &mut Transaction,
     replacements: Vec<Replacement>,
 ) -> Result<(), StoreError> {
@@ -235,12 +235,12 @@ pub(super) async fn scrub_events(
     transaction.update(changed).await
 }
 
-fn replacement(
+pub(super) fn replacement(
     transaction: &Transaction,
     key: (Slot, RowKey),
     old: Rewritable,
     conversation_version: Version,
-    change: impl Fn(&Entry) -> Option<Entry>,
+    change: impl FnOnce(&Entry) -> Option<Entry>,
 ) -> Result<Option<Replacement>, StoreError> {
     let (entry, content_hash) = transaction.database.hashed_entry(&key.1, old.stored)?;
     let Some(left) = change(&entry) else {

@@ -248,7 +248,8 @@ pub(super) async fn replace_room(
 ) -> Result<(), StoreError> {
     let changed = room::row(&transaction.database, key.0, &key.1, room, version)?;
     transaction.upsert(vec![changed]).await?;
-    let indexed = IndexRow::of_room(key, Some(before), room, version);
+    let level = transaction.database.features().level();
+    let indexed = IndexRow::of_changed_room(level, key, Some(before), room, version);
     account_index::write_subjects(transaction, Vec::from_iter(indexed)).await
 }
 

@@ -34,6 +34,9 @@ fn progress(rewind_epoch: u64, scanned: Slot) -> i64 {
 /// or has no row.
 fn corrected(stored: Option<IndexRow>, wanted: Option<IndexRow>) -> Option<IndexRow> {
     let Some(stored) = stored else { return wanted };
+    if stored.is_of_deleted_room() && wanted.is_none_or(|wanted| wanted.kind == 0) {
+        return None;
+    }
     let mut row = match wanted {
         None if stored.kind == Kind::Deletions as i16 => return None,
         None => IndexRow {

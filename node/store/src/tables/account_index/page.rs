@@ -38,7 +38,10 @@ pub async fn list_in_range(
                 .admit_range(after.slot, Slot(SLOT_COUNT), epoch)
                 .await?;
             let rows = transaction.rows(ACCOUNT_INDEX.select(), text, values.clone());
-            Ok((decode_indexed(database, &rows.await?, range.until)?, range.until))
+            Ok((
+                decode_indexed(database, &rows.await?, filter, range.until)?,
+                range.until,
+            ))
         })
         .await
 }
@@ -103,8 +106,10 @@ pub(super) fn page_query(
 fn decode_indexed(
     database: &Database,
     results: &[QueryResult],
+    filter: Filter<'_>,
     until: Slot,
 ) -> Result<Vec<Indexed>, StoreError> {
+    let shows_cancelled = matches!(filter, Filter::All(Kind::DeletedRooms));
     let mut page = Vec::with_capacity(results.len());
     for result in results {
         let (slot, subject, kind, tenant, Flag(is_pending), version, credential, room) =
@@ -127,7 +132,7 @@ fn decode_indexed(
             }
             (None, Some(room)) => {
                 let room = unless_damaged(room::decode(database, &row.subject, room))?;
-                room.filter(|room| !room.cancelled)
+                room.filter(|room| !room.cancelled || shows_cancelled)
                     .map(|room| Subject::Room(Box::new(room)))
             }
             (None, None) => None,

@@ -5,7 +5,7 @@ use super::check::{Case, Fault, Handover, Items, Resumes};
 use super::world::{ITEMS, PADDING, World};
 use crate::service::inbox::post;
 use crate::service::mentions::mentioning;
-use crate::service::{roster, user};
+use crate::service::{create_room, roster, user};
 use crate::support::authority::base64_key;
 use crate::support::datacenters::WEST;
 use crate::support::messenger::with_peer;
@@ -55,6 +55,7 @@ table! {
     RowExpiry => row_expiry,
     Retention => retention,
     AccountDeletion => account_deletion,
+    RoomErasure => room_erasure,
     #[ignore = "slow"] Packing => packing,
     #[ignore = "slow"] SegmentIndex => segment_index,
     #[ignore = "slow"] MentionIndex => mention_index,
@@ -124,6 +125,24 @@ async fn account_deletion(kind: Kind) -> Case {
         resumes: Resumes::WithRemainingWork,
         items: Items::Unfinished("tim_message WHERE kind = 1"),
         fault: Fault::Refused("UPDATE ON tim_message"),
+    }
+}
+
+async fn room_erasure(kind: Kind) -> Case {
+    let world = World::alone(kind, "[accounts.deletion]\nsettle_seconds = 1").await;
+    for founder in &world.users().await {
+        let room = create_room(&world.service, founder).await;
+        let message = mentioning(&Chat::Room(room.clone()), "*");
+        post(&world.service, founder, message).await.unwrap();
+        world.service.delete_room(&room).await.unwrap();
+    }
+    world.pad("tim_room", 2_500, &[]).await;
+    Case {
+        world,
+        rows_max: 256,
+        resumes: Resumes::WithRemainingWork,
+        items: Items::Unfinished("tim_directory WHERE kind = 5"),
+        fault: Fault::Refused("UPDATE ON tim_room"),
     }
 }
 
