@@ -14,7 +14,7 @@ use tim_core::view::View;
 use tim_core::webhook::{Failure, Kind, Outcome, POLL_MS, Schedule, Step, backoff_ms};
 use tim_node_runtime::random::jittered_ms;
 use tim_node_runtime::{Runtime, clock, trace_forwarding};
-use tim_store::{Event, MAX_EVENTS_READ, PollPosition, Recipient, outbox};
+use tim_store::{Event, EventBody, MAX_EVENTS_READ, PollPosition, Recipient, outbox};
 use tim_telemetry::Trace;
 use tokio::time::Instant;
 
@@ -266,18 +266,42 @@ impl Outbox {
             waiting_max.saturating_add(EXCESS_MAX),
         );
         let excess = u32::try_from(count.await.ok()?).ok()?.saturating_sub(waiting_max);
+        let to = self.consumer.recipient();
+        // The format of login states cannot express a gap.
+        let names_gap = to != Recipient::LoginStates && database.features().level() >= outbox::DROPPED_LEVEL;
+        let added = u32::from(names_gap);
         let mut remaining = excess;
         while remaining > 0 {
-            let oldest = outbox::waiting_events(&database, self.consumer.recipient(), remaining)
+            let oldest = outbox::waiting_events(&database, to, remaining + added)
                 .await
                 .ok()?;
-            let count = u32::try_from(oldest.len()).ok().filter(|count| *count > 0)?;
-            outbox::remove_events(&database, &oldest).await.ok()?;
-            *dropped += u64::from(count);
-            remaining = remaining.saturating_sub(count);
+            let count = u32::try_from(oldest.len()).ok().filter(|count| *count > added)?;
+            let gap = Vec::from_iter(gap_of(&oldest).filter(|_| names_gap).map(|gap| (gap, to)));
+            outbox::move_events(&database, &oldest, &gap).await.ok()?;
+            let is_gap = |event: &&Event| matches!(event.happened, Some(EventBody::Dropped { .. }));
+            *dropped += u64::from(count) - oldest.iter().filter(is_gap).count() as u64;
+            remaining = remaining.saturating_sub(count - added);
         }
         Some(excess > EXCESS_MAX)
     }
+}
+
+/// Returns the event that takes the place of dropped ones, at the head of the queue. It includes any earlier
+/// gap among them.
+fn gap_of(dropped: &[Event]) -> Option<Event> {
+    let mut gap = dropped.last()?.clone();
+    let mut since_ns = gap.at_ns;
+    let mut count = Some(0);
+    for event in dropped {
+        let (event_ns, events) = match event.happened {
+            Some(EventBody::Dropped { since_ns, count }) => (since_ns, count),
+            _ => (event.at_ns, Some(1)),
+        };
+        since_ns = since_ns.min(event_ns);
+        count = count.zip(events).map(|(count, events)| count + events);
+    }
+    gap.happened = Some(EventBody::Dropped { since_ns, count });
+    Some(gap)
 }
 
 /// Returns an event's ID as consumers show it.

@@ -56,6 +56,11 @@ fn event(detailed: &Detailed) -> Option<Value> {
             None => message_change(*change, *target, entry, ("to", peer.as_str()), peer),
         },
         EventBody::RoomChanged { room, change, by } => room_change(room, change, by),
+        EventBody::Dropped { since_ns, count } => json!({
+            "type": "events.dropped",
+            "sinceUnixMillis": since_ns / 1_000_000,
+            "count": count,
+        }),
         EventBody::Reported {
             id,
             kind,
@@ -202,6 +207,7 @@ pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
         | EventBody::RoomMessage { .. }
         | EventBody::RoomChanged { .. }
         | EventBody::Reported { .. }
+        | EventBody::Dropped { .. }
         | EventBody::MessageChanged { .. } => None,
     }
 }

@@ -135,7 +135,7 @@ pub(super) async fn add(
 pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option<Tenant>, Report> {
     let (room, account) = match &event.happened {
         _ if !runtime.config.tenants.enabled => return Ok(None),
-        None => return Ok(None),
+        None | Some(EventBody::Dropped { .. }) => return Ok(None),
         Some(
             EventBody::Presence { account, .. }
             | EventBody::Reported {

@@ -125,6 +125,16 @@ impl Webhooks {
         cluster.into_iter().chain(own).collect()
     }
 
+    /// Returns the cluster's webhook and those of all tenants.
+    fn all_recipients(&self) -> Vec<Recipient> {
+        let cluster = (Recipient::Webhook, &self.config);
+        let tenants = self.tenants.values().map(|(to, own)| (*to, own));
+        let configured = tenants
+            .chain([cluster])
+            .filter(|(_, config)| !config.url.is_empty());
+        configured.map(|(to, _)| to).collect()
+    }
+
     /// Names a queue's endpoint in reports.
     fn place(&self, to: Recipient) -> String {
         let (url, key) = match to {

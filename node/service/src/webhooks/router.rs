@@ -21,8 +21,10 @@ pub(super) struct Router {
     pub(super) webhooks: Arc<Webhooks>,
 }
 
-fn event_type(happened: &EventBody) -> WebhookEvent {
-    match happened {
+/// Returns `None` for a gap, which every endpoint receives.
+fn event_type(happened: &EventBody) -> Option<WebhookEvent> {
+    Some(match happened {
+        EventBody::Dropped { .. } => return None,
         EventBody::Message { .. } | EventBody::RoomMessage { .. } => WebhookEvent::MessageSent,
         EventBody::Presence { online: true, .. } => WebhookEvent::AccountOnline,
         EventBody::Presence { online: false, .. } => WebhookEvent::AccountOffline,
@@ -35,7 +37,7 @@ fn event_type(happened: &EventBody) -> WebhookEvent {
                 WebhookEvent::MessageDeleted
             }
         },
-    }
+    })
 }
 
 #[tim_macros::boxed_impl]
@@ -69,11 +71,19 @@ impl Consumer for Router {
                     break;
                 }
             };
-            if let Some(happened) = &event.happened {
-                for to in self.webhooks.recipients_of(tenant.as_ref(), event_type(happened)) {
-                    delivery.copies.push((event.clone(), to));
-                }
+            let mut copy = event.clone();
+            if let Some(EventBody::Dropped { count, .. }) = &mut copy.happened {
+                // It counts the events of all tenants.
+                *count = None;
             }
+            let recipients = match event.happened.as_ref().map(event_type) {
+                Some(Some(kind)) => self.webhooks.recipients_of(tenant.as_ref(), kind),
+                Some(None) => self.webhooks.all_recipients(),
+                None => Vec::new(),
+            };
+            delivery
+                .copies
+                .extend(recipients.into_iter().map(|to| (copy.clone(), to)));
             delivery.accepted.push(event);
         }
         Ok(delivery)

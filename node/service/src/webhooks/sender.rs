@@ -172,7 +172,10 @@ impl Endpoint {
         let mut accepted = Vec::with_capacity(events.len());
         let mut bytes = 0;
         // The queue's number may have belonged to another tenant, whose events are discarded.
-        let foreign = events.extract_if(.., |event| self.tenant.is_some() && event.tenant != self.tenant);
+        let foreign = events.extract_if(.., |detailed| {
+            let is_gap = matches!(detailed.event.happened, Some(EventBody::Dropped { .. }));
+            self.tenant.is_some() && detailed.tenant != self.tenant && !is_gap
+        });
         accepted.extend(foreign.map(|detailed| detailed.event));
         while !events.is_empty() {
             let count = request_length(&events);

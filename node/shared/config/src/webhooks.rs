@@ -42,7 +42,8 @@ pub struct Webhooks {
     /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
     /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`,
-    /// `message.edited`, `message.reacted`, `message.deleted` and `report.created`.
+    /// `message.edited`, `message.reacted`, `message.deleted` and `report.created`. `events.dropped` is
+    /// always delivered.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: Outbound,
@@ -59,8 +60,9 @@ pub struct Webhooks {
     pub timeout_millis: u64,
     /// Maximum events per request to `url` or to a bot's webhook. Batches fill only when there is a backlog.
     pub batch_max: u32,
-    /// Maximum queued events per database and endpoint. At the limit, the oldest are dropped and a warning is
-    /// logged. If 0, none are dropped and the backlog can use unlimited database space.
+    /// Maximum queued events per database and endpoint. At the limit, the oldest are replaced by one
+    /// `events.dropped`, and a warning is logged. If 0, none are dropped and the backlog can use unlimited
+    /// database space.
     pub waiting_max: u32,
 }
 
@@ -73,6 +75,10 @@ impl Default for Webhooks {
                 WebhookEvent::RoomChanged,
                 WebhookEvent::AccountOnline,
                 WebhookEvent::AccountOffline,
+                WebhookEvent::MessageEdited,
+                WebhookEvent::MessageReacted,
+                WebhookEvent::MessageDeleted,
+                WebhookEvent::ReportCreated,
             ],
             secret_file: Outbound::default(),
             include_content: false,

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
 
@@ -34,6 +35,8 @@ pub use presence::{put_presence_events, reported_online};
 
 /// Most events that are read at once.
 pub const MAX_EVENTS_READ: u32 = 1_000;
+/// From this level on, an event takes the place of those that a full queue drops.
+pub const DROPPED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// The `target` of push notices, which share the table with the events.
 pub(crate) const PUSH_NOTICE: i16 = 4;
 
@@ -200,6 +203,13 @@ pub enum EventBody {
         mid: Option<Mid>,
         reason: String,
     },
+    /// The queue was full, and has lost events up to this one's time. It needs [`DROPPED_LEVEL`].
+    Dropped {
+        /// The time of the oldest, in Unix nanoseconds.
+        since_ns: i64,
+        /// `None` if they may have been for other endpoints.
+        count: Option<u64>,
+    },
 }
 
 impl EventBody {
@@ -209,7 +219,10 @@ impl EventBody {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
             | Self::MessageChanged { entry, .. } => Some(entry),
-            Self::Presence { .. } | Self::RoomChanged { .. } | Self::Reported { .. } => None,
+            Self::Presence { .. }
+            | Self::RoomChanged { .. }
+            | Self::Reported { .. }
+            | Self::Dropped { .. } => None,
         }
     }
 
@@ -218,7 +231,10 @@ impl EventBody {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
             | Self::MessageChanged { entry, .. } => entry.mid,
-            Self::Presence { .. } | Self::RoomChanged { .. } | Self::Reported { .. } => None,
+            Self::Presence { .. }
+            | Self::RoomChanged { .. }
+            | Self::Reported { .. }
+            | Self::Dropped { .. } => None,
         }
     }
 }

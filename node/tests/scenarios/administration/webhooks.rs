@@ -351,6 +351,10 @@ async fn outbox_drops_its_oldest_events_at_the_limit() {
         told.contains(&(SENT - 100)) && !told.contains(&1),
         "the oldest go first"
     );
+    let gap = &receiver.events()[0];
+    assert_eq!(gap["type"], "events.dropped");
+    assert_eq!(gap["count"], SENT - i64::try_from(told.len()).unwrap());
+    assert!(gap["sinceUnixMillis"].as_i64().unwrap() <= gap["atUnixMillis"].as_i64().unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
