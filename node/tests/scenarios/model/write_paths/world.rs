@@ -102,7 +102,8 @@ impl<'a> World<'a> {
 
     /// Ends the writer's right to write, in each room where that is possible.
     pub(super) async fn end(&self, ending: Option<Ending>) {
-        let (all, joined) = (&["$room", "$secret", "$own"][..], &["$room", "$secret"][..]);
+        let all = &["$room", "$secret", "$own"][..];
+        let joined = &all[..2];
         let (method, path, targets, body) = match ending {
             None => return,
             Some(Ending::Mute) => ("PUT", "/rooms/*/muted/$writer", all, json!({"seconds": 3_600})),
