@@ -1,6 +1,6 @@
 //! The settings that weaken a default, which the status lists.
 
-use crate::{NodeConfig, Passwords, Profile, Registration, TenantSettings, Users};
+use crate::{JsonWebTokens, NodeConfig, Passwords, Profile, Registration, TenantSettings, Users};
 use tim_catalogue::Report;
 use tim_catalogue::node::DEFAULT_WEAKENED;
 
@@ -25,12 +25,24 @@ static RULES: &[Rule] = &[
         effect: "a recipient can erase any direct message from its sender's history",
     },
     Rule {
+        key: "accounts.jwt.allow_registration",
+        applies: |config| config.jwt_sections().any(|jwt| jwt.allow_registration),
+        effect: "a client can register the name of an issuer's user before that user's first login",
+    },
+    Rule {
+        key: "accounts.jwt.keep_passwords",
+        applies: |config| config.jwt_sections().any(|jwt| jwt.keep_passwords),
+        effect: "whoever has chosen an account's password keeps access after a JWT login or a sign-on",
+    },
+    Rule {
         key: "accounts.jwt.revocable",
-        applies: |config| {
-            let own = config.tenants.list.iter().filter_map(|entry| entry.jwt.as_ref());
-            own.chain([&config.accounts.jwt]).any(|jwt| !jwt.revocable)
-        },
+        applies: |config| config.jwt_sections().any(|jwt| !jwt.revocable),
         effect: "a JWT of the cluster's or a tenant's issuer logs in again after a forced logout",
+    },
+    Rule {
+        key: "accounts.local_registration",
+        applies: |config| config.accounts.local_registration && config.has_remote_clients(),
+        effect: "whatever connects from loopback, such as a sidecar, registers without a code",
     },
     Rule {
         key: "accounts.passwords.characters_min",
@@ -57,6 +69,14 @@ static RULES: &[Rule] = &[
         effect: "a backend's login token can open an account that someone else has registered",
     },
     Rule {
+        key: "limits.exempt_benchmarks",
+        applies: |config| {
+            config.limits.exempt_benchmarks
+                && (config.has_remote_clients() || !config.listeners.trusted_proxies.is_empty())
+        },
+        effect: "a client that claims to be tim bench has no daily budget",
+    },
+    Rule {
         key: "limits.failed_logins_per_account_per_hour",
         applies: |config| config.limits.failed_logins_per_account_per_hour == 0,
         effect: "many addresses can guess one account's password without a rate limit",
@@ -65,6 +85,11 @@ static RULES: &[Rule] = &[
         key: "limits.failed_logins_per_address_per_minute",
         applies: |config| config.limits.failed_logins_per_address_per_minute == 0,
         effect: "an address can guess passwords without a rate limit",
+    },
+    Rule {
+        key: "limits.message_bytes_max",
+        applies: |config| config.limits.message_bytes_max == 0,
+        effect: "a message can be as large as a frame",
     },
     Rule {
         key: "limits.registrations_per_address_per_minute",
@@ -100,7 +125,8 @@ static RULES: &[Rule] = &[
 ];
 
 impl NodeConfig {
-    /// Returns the settings that weaken a default or need a decision. The profile's entry stands for the keys that it sets.
+    /// Returns the settings that weaken a default or need a decision. The profile's entry stands for the keys
+    /// that it sets.
     pub fn advice(&self) -> Vec<Report> {
         let profile = self.security.profile;
         let is_implied = |key| profile == Profile::Compatible && profile.sets(key);
@@ -112,6 +138,16 @@ impl NodeConfig {
             .map(|detail| Report::new(&DEFAULT_WEAKENED, detail))
             .chain(self.undecided_providers())
             .collect()
+    }
+
+    /// Returns the cluster's section `jwt`, and those of tenants.
+    fn jwt_sections(&self) -> impl Iterator<Item = &JsonWebTokens> {
+        let own = self.tenants.list.iter().filter_map(|entry| entry.jwt.as_ref());
+        own.chain([&self.accounts.jwt])
+    }
+
+    fn has_remote_clients(&self) -> bool {
+        !self.listeners.client.address.ip().is_loopback()
     }
 
     fn advice_for_tenants(&self) -> Option<String> {
@@ -197,13 +233,18 @@ mod tests {
         // The first setting of each case is the listed one.
         let cases: &[&[(&str, &str)]] = &[
             &[("accounts.burn_unmarked_messages", "true")],
+            &[("accounts.jwt.allow_registration", "true")],
+            &[("accounts.jwt.keep_passwords", "true")],
             &[("accounts.jwt.revocable", "false")],
+            &[("accounts.local_registration", "true")],
             &[("accounts.passwords.characters_min", "1")],
             &[open],
             &[("accounts.users", "anyone")],
             &[("admin.tim_api_accepts_registered_names", "true")],
+            &[("limits.exempt_benchmarks", "true")],
             &[("limits.failed_logins_per_account_per_hour", "0")],
             &[("limits.failed_logins_per_address_per_minute", "0")],
+            &[("limits.message_bytes_max", "0")],
             &[("limits.registrations_per_address_per_minute", "0"), open],
             &[("limits.stored_bytes_per_account_per_day", "0")],
             &[("mailboxes.total_bytes_max", "0")],

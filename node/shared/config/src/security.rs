@@ -21,7 +21,8 @@ sessions.per_account_max = 1
 sessions.per_device_class_max = 1
 "#;
 
-/// It must never hold a key that account IDs depend on, because existing clusters turn it on.
+/// It must never hold a key that account IDs depend on, because existing clusters turn it on. Unlike the unset
+/// key, `invitation` also applies beside a sign-on provider, and to the clients on the machine of `tim up`.
 const PUBLIC: &str = r#"
 accounts.registration = "invitation"
 attachments.total_bytes_max = 17179869184 # 16 GiB
@@ -93,5 +94,49 @@ impl Profile {
         let defaults = toml::Value::Table(self.defaults());
         let found = key.split('.').try_fold(&defaults, |table, name| table.get(name));
         found.is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{AccountIds, NodeConfig, Registration};
+
+    #[test]
+    fn compatible_restores_the_habits_of_upstream_tim_and_nothing_else() {
+        let variables = [("TIM_SECURITY__PROFILE".to_owned(), "compatible".to_owned())];
+        let compatible = crate::merge(&[], &variables.into()).unwrap();
+        assert_eq!(compatible.new_id_format(), AccountIds::Derived);
+
+        // The values of 0.8.0, which had some of them without a key.
+        let mut expected = NodeConfig::default();
+        expected.security.profile = Profile::Compatible;
+        expected.stated.clone_from(&compatible.stated);
+        expected.accounts.burn_unmarked_messages = true;
+        expected.accounts.passwords.characters_min = 1;
+        expected.accounts.registration = Some(Registration::Open);
+        expected.admin.tim_api_accepts_registered_names = true;
+        expected.limits.failed_logins_per_account_per_hour = 0;
+        expected.limits.failed_logins_per_address_per_minute = 600;
+        expected.limits.message_bytes_max = 0;
+        expected.limits.registrations_per_address_per_minute = 600;
+        expected.limits.stored_bytes_per_account_per_day = 0;
+        expected.mailboxes.bytes_max = 16 << 20;
+        expected.mailboxes.tokens_per_day = 64;
+        expected.mailboxes.total_bytes_max = 0;
+        expected.rooms.invitations_need_consent = false;
+        expected.sessions.per_account_max = 1;
+        expected.sessions.per_device_class_max = 1;
+        assert_eq!(compatible, expected);
+    }
+
+    #[test]
+    fn no_profile_repeats_a_default() {
+        for text in [COMPATIBLE, PUBLIC, APP] {
+            for line in text.lines().filter(|line| !line.is_empty()) {
+                let config: NodeConfig = toml::from_str(line).unwrap();
+                assert_ne!(config, NodeConfig::default(), "{line}");
+            }
+        }
     }
 }
