@@ -13,6 +13,7 @@ mod messenger;
 mod packed;
 mod partners;
 mod privacy;
+mod provenance;
 mod push;
 mod replicated;
 mod report;

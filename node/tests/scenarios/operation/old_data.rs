@@ -30,7 +30,9 @@ struct OldCluster<'a> {
 
 impl<'a> OldCluster<'a> {
     fn extract(release: &Path, archive: &str) -> Self {
-        let cluster = TestCluster::prepare(2, &DATABASES).steady();
+        let mut cluster = TestCluster::prepare(2, &DATABASES).steady();
+        // Otherwise the leader would go on to the newest level while the floor is being checked.
+        cluster.extra = format!("[upgrade]\nhold_feature_level = {FLOOR}\n");
         let root = cluster.directory.path();
         let facts = fixture::extract(release, archive, root).unwrap();
         std::fs::rename(root.join(".tim/chat/keys/storage.key"), root.join("storage.key")).unwrap();

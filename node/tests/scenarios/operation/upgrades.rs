@@ -95,6 +95,13 @@ async fn until_level(cluster: &TestCluster, index: usize, level: u8) {
     .await;
 }
 
+async fn until_level_metric(cluster: &TestCluster, level: u8) {
+    let line = format!("tim_feature_level {level}\n");
+    cluster
+        .until(0, "/metrics", &line, |_, body| body.contains(&line))
+        .await;
+}
+
 async fn until_logged(cluster: &TestCluster, text: &str) {
     let mut wait = Wait::start();
     while !(0..cluster.nodes.len()).any(|index| cluster.log(index).contains(text)) {
@@ -118,6 +125,41 @@ async fn new_cluster_serves_at_the_newest_level_from_the_start() {
     for index in 0..2 {
         assert_eq!(cluster.status(index).await["featureLevel"]["active"], NEWEST);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn level_rises_once_no_node_holds_it_and_outlives_the_raft_state() {
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
+    // The first node founds the control group, so the hold has to reach it from its peer.
+    start(&mut cluster, &[Build::Holding]).await;
+    until_status(&cluster, 0, "leader", |status| {
+        status["control"]["isLeader"] == true
+    })
+    .await;
+    spawn(&mut cluster, 1, Build::Holding);
+    until_status(&cluster, 0, "followed", |status| {
+        status["control"]["learners"][0] == "chat-1"
+    })
+    .await;
+    cluster.kill(0);
+    spawn(&mut cluster, 0, Build::Current);
+    let held = format!("feature level stays at {RELEASE_LEVEL}: chat-1 holds it");
+    until_logged(&cluster, &held).await;
+    until_level_metric(&cluster, RELEASE_LEVEL).await;
+    assert_eq!(cluster.status(1).await["featureLevel"]["hold"], RELEASE_LEVEL);
+
+    replace(&mut cluster, 1, Build::Current).await;
+    until_level(&cluster, 1, NEWEST).await;
+    until_level_metric(&cluster, NEWEST).await;
+
+    for index in 0..2 {
+        cluster.kill(index);
+        std::fs::remove_dir_all(cluster.nodes[index].directory.join("state")).unwrap();
+    }
+    start(&mut cluster, &[Build::Holding]).await;
+    assert_eq!(cluster.status(0).await["featureLevel"]["active"], NEWEST);
+    until_logged(&cluster, "cannot be lowered").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -57,6 +57,9 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
             derived_access::is_as_filled(&database).await;
             packed::is_as_filled(&fresh, &database).await;
         }
+        if level >= FeatureLevel(8) {
+            provenance::is_as_filled(&database).await;
+        }
         let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
             .await
             .unwrap();
@@ -85,6 +88,7 @@ async fn fill_a_database_of_each_new_level() {
         crate::names::fill(&fresh).await;
         partners::fill(&database).await;
         derived_access::fill(&database).await;
+        provenance::fill(&database).await;
         fill(&database, schema).await;
         packed::fill(&fresh).await;
         let mut text = format!("-- schema {schema}\n");
