@@ -82,6 +82,7 @@ mod administration {
     mod bulk_import;
     mod declarations;
     mod idempotency;
+    mod registered_names;
     mod reports;
     mod route_scope;
     mod send_hook;

@@ -62,8 +62,8 @@ pub(super) struct NameOrPage {
 pub(super) struct AccountQuery {
     /// The login name of an account.
     name: Option<String>,
-    /// With `name`, also finds an account that a user has registered, and that may therefore belong to anyone.
-    /// Default: false, which fails with 409 for such an account.
+    /// With `name`, also finds an account that a user has registered, and that may therefore belong to
+    /// anyone. Default: false, which fails with 409 for such an account.
     self_registered: Option<bool>,
     /// The tenant; empty for the default one. A list without it has all tenants.
     domain: Option<String>,

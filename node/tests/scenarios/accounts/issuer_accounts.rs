@@ -265,7 +265,7 @@ async fn call_2_0(it: &Administered, path: &str, body: Value) -> bool {
 async fn open_paths(it: &Administered, name: &str, domain: &str, id: &str) -> Vec<&'static str> {
     let cluster = &it.cluster;
     let auth = in_domain(name, domain);
-    let lookup = format!("/accounts?name={name}&domain={domain}");
+    let lookup = format!("/accounts?name={name}&domain={domain}&selfRegistered=true");
     let tokens = format!("/accounts/{id}/tokens");
     let (_, token) = it.api("POST", &tokens, Value::Null).await;
     let named_token = TimAuth {

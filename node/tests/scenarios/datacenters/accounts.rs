@@ -217,7 +217,7 @@ async fn unreachable_registrar_stops_only_registrations() {
     // The connection breaks while the registrar's response is on its way.
     sites.all.delay(EAST, WEST, Duration::from_millis(700));
     let lose_response = async {
-        let path = format!("/accounts?name=carol&domain={DOMAIN}");
+        let path = format!("/accounts?name=carol&domain={DOMAIN}&selfRegistered=true");
         sites.until(EAST, &path, |code, _| code == 200).await;
         sites.all.cut(EAST, WEST);
         sites.all.until_peer(WEST, EAST, "Unreachable").await;

@@ -1,0 +1,262 @@
+//! A backend's name never reaches an account that a user has registered, until that account is adopted.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::backend::{self, api};
+use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::raw::{Raw, auth, post};
+use crate::support::{TestCluster, eventually, http};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_config::Role;
+use tim_wire::{Command, Encoding, TimAuth};
+
+const NULL: Value = Value::Null;
+/// The defaults, but anyone can register.
+const OPEN: &str = "[security]\n[accounts]\nregistration = \"open\"\n";
+
+/// A login in the default domain, which the backend uses too.
+fn login(name: &str) -> TimAuth {
+    TimAuth {
+        domain: None,
+        ..auth(name, "a visitor's password")
+    }
+}
+
+async fn register(it: &Administered, name: &str) -> String {
+    let ack = post(
+        it.cluster.port(0),
+        Command::Register,
+        Encoding::Thrift,
+        &login(name),
+    )
+    .await;
+    assert!(ack.ok, "{ack:?}");
+    ack.n.unwrap()
+}
+
+async fn listed(it: &Administered, id: &str) -> Value {
+    let page = api(it, "GET", "/accounts", NULL, 200).await;
+    let mut all = page["accounts"].as_array().unwrap().iter();
+    all.find(|item| item["account"] == id).unwrap().clone()
+}
+
+async fn is_advised(it: &Administered) -> bool {
+    it.cluster.status(0).await["security"]
+        .to_string()
+        .contains("TIM-N270")
+}
+
+#[tim_macros::scenario]
+async fn no_request_by_name_reaches_a_registered_account() {
+    for ids in ["keyed", "derived", "names"] {
+        let it = Administered::start(1, &format!("tim_2_0_api = true\n{OPEN}ids = \"{ids}\"\n")).await;
+        let carol = register(&it, "carol").await;
+        api(&it, "PUT", "/accounts/name:shop", json!({}), 201).await;
+        let message = json!({"id": 1, "peer": "name:carol", "text": "shipped"});
+        for (method, path, body) in [
+            ("PUT", "/accounts/name:carol", json!({"nickname": "Carol"})),
+            ("GET", "/accounts?name=carol", NULL),
+            ("POST", "/accounts/name:carol/tokens", NULL),
+            ("POST", "/accounts/name:shop/messages", message),
+            (
+                "PUT",
+                "/rooms/name:order",
+                json!({"members": ["name:shop", "name:carol"]}),
+            ),
+            (
+                "POST",
+                "/system-messages",
+                json!({"accounts": ["name:carol"], "text": "hello"}),
+            ),
+        ] {
+            assert_eq!(
+                api(&it, method, path, body, 409).await["code"],
+                "TIM-A145",
+                "{ids}: {path}"
+            );
+        }
+        let batch = api(&it, "PUT", "/accounts", json!({"accounts": {"carol": {}}}), 200).await;
+        assert_eq!(batch["refused"][0]["code"], "TIM-A145");
+
+        let block = r#"{"type": "block", "account": {"name": "shop"}, "peer": {"name": "carol"}}"#;
+        let account = format!(r#"{{"type": "account", "account": "{carol}"}}"#);
+        for (path, line) in [
+            ("/import", block),
+            ("/import", &account),
+            (
+                "/accounts/import",
+                r#"{"name": "carol", "passwordHash": "-8617911111022407800"}"#,
+            ),
+        ] {
+            let (_, result) = it
+                .cluster
+                .admin_send(0, &it.admin, ("POST", path), line.as_bytes())
+                .await;
+            assert!(
+                result.to_string().contains("a user has registered"),
+                "{ids}: {result}"
+            );
+        }
+
+        let headers = [("username", "console"), ("password", "let me in")];
+        let port = it.cluster.nodes[0].admin_port;
+        for path in [
+            "/timToken?name=carol",
+            "/timResetAuth?loginname=carol&pwd=another-password",
+        ] {
+            let (_, body) = http::request_with(port, ("POST", path), &headers, b"")
+                .await
+                .unwrap();
+            let body = String::from_utf8(body).unwrap();
+            assert!(body.contains("TIM-A145"), "{ids}: {body}");
+        }
+
+        // An administrator still reaches it, and its user has noticed nothing.
+        let found = api(&it, "GET", "/accounts?name=carol&selfRegistered=true", NULL, 200).await;
+        assert_eq!(found["account"], carol);
+        assert_eq!(
+            api(&it, "GET", &format!("/accounts/{carol}/profile"), NULL, 200).await,
+            json!({})
+        );
+        assert_eq!(listed(&it, &carol).await["createdBy"], "user");
+        it.cluster.try_login(0, &login("carol")).await.unwrap();
+    }
+}
+
+#[tim_macros::scenario]
+async fn adoption_ends_the_access_of_whoever_registered_unless_it_keeps_the_password() {
+    let it = Administered::start(1, OPEN).await;
+    let carol = register(&it, "carol").await;
+    let mut session = it.cluster.try_login(0, &login("carol")).await.unwrap();
+    for expected in ["updated", "unchanged"] {
+        let declared = api(&it, "PUT", "/accounts/name:carol?adopt=true", json!({}), 200).await;
+        assert_eq!(declared["result"], expected);
+    }
+    session.closed().await;
+    assert!(it.cluster.try_login(0, &login("carol")).await.is_err());
+    assert_eq!(listed(&it, &carol).await["createdBy"], "adopted");
+    api(&it, "GET", "/accounts/name:carol/profile", NULL, 200).await;
+
+    register(&it, "dave").await;
+    api(
+        &it,
+        "PUT",
+        "/accounts/name:dave?keepPassword=true",
+        json!({}),
+        400,
+    )
+    .await;
+    api(
+        &it,
+        "PUT",
+        "/accounts/name:dave?adopt=true&keepPassword=true",
+        json!({}),
+        200,
+    )
+    .await;
+    // A backend that always adopts does not remove the password afterwards.
+    api(&it, "PUT", "/accounts/name:dave?adopt=true", json!({}), 200).await;
+    it.cluster.try_login(0, &login("dave")).await.unwrap();
+}
+
+#[tim_macros::scenario]
+async fn first_jwt_login_adopts_a_registered_account() {
+    let mut it = Box::pin(backend::start(1, OPEN)).await;
+    it.cluster.extra = it
+        .cluster
+        .extra
+        .replace("[accounts.jwt]\n", "[accounts.jwt]\nallow_registration = true\n");
+    it.cluster.terminate(0).await;
+    it.cluster.run_all().await;
+    register(&it, "carol").await;
+    api(&it, "GET", "/accounts/name:carol/profile", NULL, 409).await;
+    let (_session, ack) = Raw::attempt(it.cluster.port(0), &backend::login("carol", 60)).await;
+    assert!(ack.ok, "{ack:?}");
+    api(&it, "GET", "/accounts/name:carol/profile", NULL, 200).await;
+    assert!(it.cluster.try_login(0, &login("carol")).await.is_err());
+}
+
+#[tim_macros::scenario]
+async fn only_one_of_a_concurrent_registration_and_declaration_succeeds() {
+    let it = Administered::start(2, OPEN).await;
+    for number in 0..8 {
+        let name = format!("user{number}");
+        let visitor = login(&name);
+        let path = format!("/accounts/name:{name}");
+        let registration = post(it.cluster.port(1), Command::Register, Encoding::Thrift, &visitor);
+        let (ack, (status, _)) = tokio::join!(registration, it.api("PUT", &path, json!({})));
+        assert_eq!(status, if ack.ok { 409 } else { 201 }, "{ack:?}");
+    }
+}
+
+#[tim_macros::scenario]
+async fn registration_and_adoption_hold_in_the_other_data_centre() {
+    let token = tim_node_admin::new_token("backend", Role::Admin);
+    let mut sites = Deployment::prepare(&[1, 1]);
+    for site in [EAST, WEST] {
+        sites[site].extra = token.lines.replace("[[tokens]]", "[[admin.tokens]]");
+    }
+    sites.run_all().await;
+    let status = async |site: usize, method: &str, path: &str| {
+        let body = if method == "PUT" { json!({}) } else { NULL };
+        sites[site]
+            .admin_call(0, &token.token, (method, path), body)
+            .await
+            .0
+    };
+    for (name, here, there) in [("carol", EAST, WEST), ("dave", WEST, EAST)] {
+        let ack = post(
+            sites[here].port(0),
+            Command::Register,
+            Encoding::Thrift,
+            &login(name),
+        )
+        .await;
+        assert!(ack.ok, "{ack:?}");
+        let path = format!("/accounts/name:{name}");
+        assert_eq!(status(there, "GET", &path).await, 409);
+        assert_eq!(status(there, "PUT", &path).await, 409);
+        assert_eq!(status(there, "PUT", &format!("{path}?adopt=true")).await, 200);
+        eventually("the adoption arrives", async || {
+            status(here, "GET", &path).await == 200
+        })
+        .await;
+        assert!(sites[here].try_login(0, &login(name)).await.is_err());
+    }
+}
+
+#[tim_macros::scenario]
+async fn older_account_keeps_resolving_and_is_reported_until_it_is_adopted() {
+    const HOLD: &str = "[upgrade]\nhold_feature_level = 7\n";
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let mut it = Box::pin(Administered::start_on(cluster, &format!("{OPEN}{HOLD}"))).await;
+    let carol = register(&it, "carol").await;
+    assert!(!is_advised(&it).await);
+    api(&it, "PUT", "/accounts/name:carol", json!({}), 200).await;
+    eventually("the status reports it", async || is_advised(&it).await).await;
+    let adopt = "/accounts/name:carol?adopt=true";
+    assert_eq!(api(&it, "PUT", adopt, json!({}), 409).await["code"], "TIM-A146");
+
+    it.cluster.extra = it.cluster.extra.replace(HOLD, "");
+    it.cluster.terminate(0).await;
+    it.cluster.run_all().await;
+    it.cluster.advance(Duration::from_secs(30)).await;
+    eventually("the level rises", async || {
+        it.cluster.status(0).await["featureLevel"]["active"] != 7
+    })
+    .await;
+    assert!(is_advised(&it).await);
+    let item = listed(&it, &carol).await;
+    assert_eq!(
+        (item.get("createdBy"), &item["unconfirmed"]),
+        (None, &json!(true))
+    );
+    api(&it, "GET", "/accounts/name:carol/profile", NULL, 200).await;
+    it.cluster.try_login(0, &login("carol")).await.unwrap();
+
+    api(&it, "PUT", adopt, json!({}), 200).await;
+    eventually("the advice ends", async || !is_advised(&it).await).await;
+    assert!(it.cluster.try_login(0, &login("carol")).await.is_err());
+}
