@@ -71,6 +71,7 @@ impl Accounts {
             self.endings.log_out(id, None).await;
             // A session may have added one before it ended.
             self.links.unlink_where(id, &is_own).await?;
+            self.jwt_logins.revocation.settle(id).await;
         }
         self.unconfirmed_changed.notify_one();
         Ok(())

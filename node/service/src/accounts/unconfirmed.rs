@@ -33,6 +33,7 @@ pub fn is_unconfirmed(account: &Account) -> bool {
         && declared_name(&account.profile).is_some()
 }
 
+#[crate::boxed]
 pub(crate) async fn follow(accounts: &Accounts) {
     let runtime = &accounts.runtime;
     Periodic::new(&runtime.health, "unconfirmed accounts", PAGE_PAUSE)
