@@ -268,7 +268,8 @@ impl Outbox {
         let excess = u32::try_from(count.await.ok()?).ok()?.saturating_sub(waiting_max);
         let to = self.consumer.recipient();
         // The format of login states cannot express a gap.
-        let names_gap = to != Recipient::LoginStates && database.features().level() >= outbox::DROPPED_LEVEL;
+        let level = self.runtime.databases.store().features().level();
+        let names_gap = to != Recipient::LoginStates && level >= outbox::DROPPED_LEVEL;
         let added = u32::from(names_gap);
         let mut remaining = excess;
         while remaining > 0 {
