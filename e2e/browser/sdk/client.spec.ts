@@ -174,7 +174,8 @@ test.describe("with a JWT issuer", () => {
   });
 
   function jwt(lifetimeSeconds: number): string {
-    const claims = { iss: "id", aud: "chat", sub: "alice", exp: Math.floor(Date.now() / 1000) + lifetimeSeconds };
+    const iat = Math.floor(Date.now() / 1000);
+    const claims = { iss: "id", aud: "chat", sub: "alice", iat, exp: iat + lifetimeSeconds };
     const signed = [{ alg: "HS256" }, claims]
       .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
       .join(".");

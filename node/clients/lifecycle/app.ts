@@ -75,8 +75,9 @@ let tokens = 0;
 
 function issueToken(sub: string, { issuerFailures = 0, firstTokenSeconds = 3600 }: Settings): string {
   if (tokens++ < issuerFailures) throw new Error("the issuer is down");
-  const exp = Math.floor(Date.now() / 1000) + (tokens === 1 ? firstTokenSeconds : 3600);
-  const parts = [{ alg: "HS256" }, { iss: "issuer", aud: "chat", sub, exp }];
+  const iat = Math.floor(Date.now() / 1000);
+  const exp = iat + (tokens === 1 ? firstTokenSeconds : 3600);
+  const parts = [{ alg: "HS256" }, { iss: "issuer", aud: "chat", sub, iat, exp }];
   const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
   return `${signed}.${createHmac("sha256", issuerSecret).update(signed).digest("base64url")}`;
 }

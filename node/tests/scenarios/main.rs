@@ -55,6 +55,7 @@ mod accounts {
     mod find_account;
     mod issuer_accounts;
     mod json_web_tokens;
+    mod jwt_revocation;
     mod login_callback;
     mod login_tokens;
     mod outsiders;

@@ -32,7 +32,17 @@ pub fn login(subject: &str, seconds: i64) -> TimAuth {
 
 pub fn login_signed_with(secret: &str, subject: &str, seconds: i64) -> TimAuth {
     let now = tim_environment::clock::unix_time().as_secs().cast_signed();
-    let claims = json!({"iss": "shop", "aud": "chat", "sub": subject, "exp": now + seconds});
+    signed(secret, json!({"sub": subject, "iat": now, "exp": now + seconds}))
+}
+
+/// Returns a login with a token that has these claims besides `iss` and `aud`.
+pub fn login_with(claims: Value) -> TimAuth {
+    signed(SECRET, claims)
+}
+
+fn signed(secret: &str, mut claims: Value) -> TimAuth {
+    claims["iss"] = json!("shop");
+    claims["aud"] = json!("chat");
     let key = EncodingKey::from_secret(secret.as_bytes());
     TimAuth {
         token: Some(Token::Text(

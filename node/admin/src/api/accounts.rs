@@ -66,7 +66,8 @@ pub(super) enum AccountOrPage {
 pub(super) struct Password {
     /// At least `accounts.passwords.characters_min` (8) characters, and at most 256 bytes.
     password: String,
-    /// Whether clients ask the user to replace it. It then needs at least 8 characters. Default: false.
+    /// Whether clients ask the user to replace it before it expires, by default after 7 days. It then needs
+    /// at least 8 characters. Default: false.
     temporary: Option<bool>,
 }
 

@@ -33,7 +33,8 @@ fn issuer(cluster: &TestCluster) -> String {
 }
 
 fn claims(subject: impl Into<Value>) -> Value {
-    json!({"iss": "id", "aud": "chat", "sub": subject.into(), "exp": 32_000_000_000_u64})
+    let now = tim_environment::clock::unix_time().as_secs();
+    json!({"iss": "id", "aud": "chat", "sub": subject.into(), "iat": now, "exp": 32_000_000_000_u64})
 }
 
 fn with_token(token: String) -> TimAuth {
@@ -159,7 +160,7 @@ async fn a_token_login_locks_every_password_but_an_administrators() {
     let token = signed(&claims("registered"));
     assert!(log_in(cluster, &token).await.is_ok());
     change_password(cluster, "registered", "given", "changed").await;
-    assert!(log_in(cluster, &token).await.is_ok());
+    assert!(log_in(cluster, &signed(&claims("registered"))).await.is_ok());
     assert!(log_in(cluster, &password("registered", "changed")).await.is_ok());
 }
 

@@ -47,7 +47,7 @@ impl Signer {
     fn token(&self, name: &str, lasts_seconds: i64) -> String {
         let now = tim_environment::clock::unix_time().as_secs().cast_signed();
         let claims = json!({"iss": "https://id.example.org", "aud": "chat", "sub": name, "org": "tlnet.top",
-            "exp": now + lasts_seconds});
+            "iat": now, "exp": now + lasts_seconds});
         let header = Header {
             kid: Some(self.id.to_owned()),
             ..Header::new(Algorithm::ES256)

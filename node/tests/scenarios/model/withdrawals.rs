@@ -6,6 +6,8 @@
 
 mod address;
 mod client;
+mod defaults;
+mod grants;
 mod lifetimes;
 mod restores;
 mod run;

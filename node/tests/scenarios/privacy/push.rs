@@ -414,6 +414,23 @@ async fn erased_messages_and_blocked_accounts_wake_no_device() {
 }
 
 #[tim_macros::scenario]
+async fn password_change_leaves_only_the_changing_device_registered() {
+    let receiver = PushReceiver::start().await.unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.extra = config(&receiver, 0);
+    cluster.run_all().await;
+    let (_, bob_id) = cluster.friends("alice", "bob").await;
+    for device in ["own", "stolen"] {
+        register(&cluster, &receiver, "bob", device).await;
+    }
+    let mut own = caught_up(&cluster, "bob", "own").await;
+    own.change_password("secret", "another secret").await;
+    own.close().await;
+    send(&mut caught_up(&cluster, "alice", "sender").await, &bob_id, 1).await;
+    assert_eq!(settled(&cluster, &receiver, 0).await, ["own"]);
+}
+
+#[tim_macros::scenario]
 async fn another_node_sends_the_wake_of_a_killed_one() {
     let receiver = PushReceiver::start().await.unwrap();
     let mut cluster = TestCluster::prepare(2, &["d0"]);

@@ -71,8 +71,9 @@ async fn jwt_login(
     user: &str,
     domain: &str,
 ) -> (Raw, TimAck) {
-    let exp = tim_environment::clock::unix_time().as_secs() + 3_600;
-    let claims = json!({"iss": issuer, "aud": "chat", "sub": user, "org": domain, "exp": exp});
+    let now = tim_environment::clock::unix_time().as_secs();
+    let claims =
+        json!({"iss": issuer, "aud": "chat", "sub": user, "org": domain, "iat": now, "exp": now + 3_600});
     let key = EncodingKey::from_secret(secret.as_bytes());
     let token = jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap();
     let login = TimAuth {

@@ -155,8 +155,8 @@ impl Model {
             }
             Call::RemoveBot(user) => only_if(self.revoke_credential(user, true))?,
             Call::LogOut(user) | Call::ResetPassword(user) => {
-                // The model does not know whether a push registration outlasts it.
-                only_if(!self.deleted.contains(&user) && !self.wakeable.contains(&user))?;
+                only_if(!self.deleted.contains(&user))?;
+                self.wakeable.remove(&user);
                 self.end_logins(user)?;
             }
             Call::Silence(room, user, on) => self.mute((user, room), switch(on))?,

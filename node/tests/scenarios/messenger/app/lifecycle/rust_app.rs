@@ -37,8 +37,10 @@ impl TokenProvider for Issuer {
             return Err(TokenError::Unavailable { reason });
         }
         let seconds = options["firstTokenSeconds"].as_i64().filter(|_| call == 0);
-        let expiry = tim_environment::clock::unix_time().as_secs().cast_signed() + seconds.unwrap_or(3600);
-        let claims = json!({"iss": "issuer", "aud": "chat", "sub": self.settings[0], "exp": expiry});
+        let now = tim_environment::clock::unix_time().as_secs().cast_signed();
+        let expiry = now + seconds.unwrap_or(3600);
+        let claims =
+            json!({"iss": "issuer", "aud": "chat", "sub": self.settings[0], "iat": now, "exp": expiry});
         let key = EncodingKey::from_secret(self.secret.as_bytes());
         Ok(jsonwebtoken::encode(&Header::default(), &claims, &key).unwrap())
     }
