@@ -148,7 +148,7 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await switchToken(tab, cluster.tokens?.operate);
   await expect(tab.at("#page button")).toHaveText(["Rename", "Log out", "Ban account"]);
   await go(tab, "Invitation codes");
-  await tab.shows("#page", /Valid in every domain.*no valid codes/);
+  await tab.shows("#page", /Without a domain.*no valid codes/);
   await tab.enter("#page [name=domain]", "shop");
   await tab.shows("#page tr", "for the shop");
   await act(tab, "Revoke");

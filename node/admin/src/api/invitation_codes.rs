@@ -24,8 +24,8 @@ pub(super) struct NewInvitationCode {
     seconds: Option<u64>,
     /// A text for administrators, of at most 200 bytes.
     note: Option<String>,
-    /// The only tenant that the code admits to. Default: the token's tenant, or else the empty domain. Without
-    /// `tenants.enabled`, a code without a domain admits to any.
+    /// The only tenant that the code admits to. Default: the token's tenant, or else the empty domain.
+    /// Without `tenants.enabled`, a code without a domain admits to any.
     domain: Option<String>,
 }
 

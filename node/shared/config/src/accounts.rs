@@ -31,8 +31,8 @@ pub struct Accounts {
     /// every mode.
     pub registration: Option<Registration>,
     /// While `registration` is unset, clients on the node's own machine need no invitation code. It has no
-    /// effect with `listeners.trusted_proxies`. `tim up` turns it on unless the cluster is public. Keep it off
-    /// on Kubernetes, where sidecars and port forwards connect from loopback.
+    /// effect with `listeners.trusted_proxies`. `tim up` turns it on unless the cluster is public. Keep it
+    /// off on Kubernetes, where sidecars and port forwards connect from loopback.
     pub local_registration: bool,
     /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream
     /// tim). Blocks and room membership are still enforced.

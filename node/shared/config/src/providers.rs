@@ -55,8 +55,8 @@ pub struct Provider {
     pub show_deactivated: bool,
     /// Claims that a user must have, each with one of the listed values.
     pub required_claims: RequiredClaims,
-    /// Creates an account at a user's first sign-on. If unset, it is true only with `required_claims`, because
-    /// a provider may have users whom the administrator does not know.
+    /// Creates an account at a user's first sign-on. If unset, it is true only with `required_claims`,
+    /// because a provider may have users whom the administrator does not know.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub create_accounts: Option<bool>,
     /// Gives a user whose account was deleted a new, empty one.
