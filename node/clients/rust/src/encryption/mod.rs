@@ -10,7 +10,8 @@
 //! use tim_client::{Credentials, Options};
 //!
 //! # async fn run(friend: String, recovery_key: RecoveryKey) -> anyhow::Result<()> {
-//! let options = Options::new("ws://127.0.0.1:5080".parse()?, Credentials::password("alice", "my-secret", ""));
+//! let credentials = Credentials::password("alice", "my-secret", "");
+//! let options = Options::new("ws://127.0.0.1:5080".parse()?, credentials);
 //! let store = DeviceStore::open("alice.keys".as_ref())?;
 //! let (encryption, mut events) = Encryption::connect(options, MessengerOptions::default(), store).await?;
 //!

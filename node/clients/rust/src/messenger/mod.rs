@@ -9,7 +9,8 @@
 //! use tim_client::{Client, Credentials, Options};
 //!
 //! # async fn run(friend: String) -> anyhow::Result<()> {
-//! let options = Options::new("ws://127.0.0.1:5080".parse()?, Credentials::password("alice", "my-secret", ""));
+//! let credentials = Credentials::password("alice", "my-secret", "");
+//! let options = Options::new("ws://127.0.0.1:5080".parse()?, credentials);
 //! let messenger = MessengerOptions::default().device("laptop");
 //! let (client, mut events) = Client::connect_messenger(options, messenger).await?;
 //!
