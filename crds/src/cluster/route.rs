@@ -29,8 +29,8 @@ pub struct Ingress {
     #[schemars(length(min = 1, max = 253))]
     pub tls_secret_name: Option<String>,
     /// IP addresses or CIDR ranges from which the ingress controller connects. Without `tlsSecretName`, they
-    /// confirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a change
-    /// triggers a rolling restart.
+    /// confirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a
+    /// change triggers a rolling restart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64), regex(pattern = PROXY_ADDRESS)))]
     pub tls_proxy: Vec<String>,

@@ -37,8 +37,8 @@ pub(crate) fn check(cluster: &TimCluster, origin: &Origin) -> Result<(), Problem
     Err(origin.problem(report.cause(), &format!("{INLINE}.{keys}"), message))
 }
 
-/// Validates the configuration with the Secrets of `config.secretRefs`, so that no node is replaced by one that
-/// cannot start. The supervisor reports a missing Secret.
+/// Validates the configuration with the Secrets of `config.secretRefs`, so that no node is replaced by one
+/// that cannot start. The supervisor reports a missing Secret.
 pub(crate) fn check_secrets(cluster: &TimCluster, secrets: &[Secret]) -> Result<(), Report> {
     let mut texts = Vec::new();
     for reference in &cluster.spec.config.secret_refs {

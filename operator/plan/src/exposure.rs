@@ -1,4 +1,5 @@
-//! Client and admin traffic from outside Kubernetes needs TLS, at the nodes or at a proxy that the spec names.
+//! Client and admin traffic from outside Kubernetes needs TLS, at the nodes or at a proxy that the spec
+//! names.
 //!
 //! This is no rule of the CRD, which would reject every edit of a TimCluster from before the rule.
 

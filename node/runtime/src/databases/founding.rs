@@ -1,4 +1,5 @@
-//! The state that a cluster starts from: the bootstrap record, the account rule and the initial partition map.
+//! The state that a cluster starts from: the bootstrap record, the account rule and the initial partition
+//! map.
 
 use super::Databases;
 use super::map::founding_map;
@@ -31,7 +32,8 @@ impl Databases {
     /// Declares the databases of `config`, and takes its layout for a cluster that has not been founded.
     pub fn configure(self: &Arc<Self>, config: &NodeConfig) {
         let names = config.storage.databases.iter();
-        let (formats, preferred) = (config.id_formats(), config.new_id_format());
+        let formats = config.id_formats();
+        let preferred = config.new_id_format();
         *self.initial_layout.write() = InitialLayout {
             databases: names.filter_map(|name| DatabaseName::new(name).ok()).collect(),
             partitioning: config.partitioning.clone(),

@@ -23,7 +23,8 @@ pub(super) fn before_password(runtime: &Runtime, account: &AccountId, domain: &s
     .concat()
 }
 
-/// Returns the ID that upstream tim has hashed with the password of a login name. It is not a keyed `account`.
+/// Returns the ID that upstream tim has hashed with the password of a login name. It is not a keyed
+/// `account`.
 pub(super) fn hashed_id(runtime: &Runtime, account: &AccountId, name: &str, domain: &str) -> AccountId {
     let derived = runtime.ids.without_key().map(|ids| ids.account_id(name, domain));
     derived

@@ -74,7 +74,8 @@ fn nodes_keep_their_tls_behind_a_load_balancer_that_stays() {
     let mut listeners = listener("client", 5080, "LoadBalancer");
     listeners[0]["tls"] = true.into();
     let mut world = small_world(json!({"listeners": listeners}));
-    let (service, lives) = (ObjectId::new("Service", "chat"), world.model.lives);
+    let service = ObjectId::new("Service", "chat");
+    let lives = world.model.lives;
     edit(&mut world, "listeners[0].tls", json!(false));
     world.rest();
     assert!(message_of(&world, "Stalled").starts_with("TIM-K172"));
