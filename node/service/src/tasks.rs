@@ -12,7 +12,7 @@ use tim_node_runtime::jobs::Kind;
 type Task = tim_node_runtime::task::Task<Service>;
 
 pub fn list() -> Vec<Task> {
-    vec![
+    let mut tasks = vec![
         Task::job(Kind::AccountDeletion, "Erases the data of deleted accounts")
             .after(may_change_data)
             .runs(|service| deletion::run(Arc::clone(&service.accounts))),
@@ -100,7 +100,14 @@ pub fn list() -> Vec<Task> {
             .runs(|service| webhooks::bots::run(Arc::clone(&service.runtime))),
         Task::driver("push", "Starts the push tasks of each database")
             .runs(|service| push::run(&service.push)),
-        // The node or a task above starts these.
+    ];
+    tasks.extend(started_elsewhere());
+    tasks
+}
+
+/// Returns the tasks that the node or another task starts.
+fn started_elsewhere() -> Vec<Task> {
+    vec![
         Task::job(Kind::MailboxExpiry, "Applies the mailboxes' limits on age"),
         Task::job(Kind::StalePresence, "Reports the logouts that no node has seen"),
         Task::driver("presence events", "Reports logins and logouts"),
