@@ -145,8 +145,8 @@ impl Sandbox {
         self.apply(&yaml).await
     }
 
-    /// Applies YAML. Its TimClusters get the compatible profile, because the tests register many users from one
-    /// address, without invitation codes.
+    /// Applies YAML. Its TimClusters get the compatible profile, because the tests register many users from
+    /// one address, without invitation codes.
     ///
     /// # Errors
     /// The API server refuses.

@@ -21,8 +21,8 @@ sessions.per_account_max = 1
 sessions.per_device_class_max = 1
 "#;
 
-/// It must never hold a key that account IDs depend on, because existing clusters turn it on. Unlike the unset
-/// key, `invitation` also applies beside a sign-on provider, and to the clients on the machine of `tim up`.
+/// It must never hold a key that account IDs depend on, because existing clusters turn it on. Unlike the
+/// unset key, `invitation` also applies beside a sign-on provider, and to the local clients of `tim up`.
 const PUBLIC: &str = r#"
 accounts.registration = "invitation"
 attachments.total_bytes_max = 17179869184 # 16 GiB

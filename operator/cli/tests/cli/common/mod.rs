@@ -82,8 +82,8 @@ impl Place {
         Self { folder }
     }
 
-    /// Creates a directory with the example manifest as `chat.yaml`. It ends with `config.inline`, to which tests
-    /// append keys.
+    /// Creates a directory with the example manifest as `chat.yaml`. It ends with `config.inline`, to which
+    /// tests append keys.
     pub(crate) fn with_example() -> Self {
         let place = Self::empty();
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/own-databases.yaml");
