@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 63] = [
+const CALLS: [&[&str]; 64] = [
     &[],
     &["--help"],
     &["--version"],

@@ -63,7 +63,7 @@ impl Extracted {
 
     /// Dates the writes in an address's outbox now. The fixture's clock was set back, so they have expired.
     pub(super) fn renew_outbox(&self, address: &str) {
-        let now_ms = tim_environment::clock::wall_ms();
+        let now_ms = jiff::Timestamp::now().as_millisecond();
         let file = self.path(&format!(".tim/addresses.d/{address}/device.json.outbox"));
         edit_json(&file, |outbox| {
             for entry in outbox["entries"].as_array_mut().unwrap() {
