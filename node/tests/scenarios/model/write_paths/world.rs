@@ -29,7 +29,6 @@ fn text_of(value: &Value) -> String {
 
 impl<'a> World<'a> {
     /// Declares the three accounts, and logs them in. `label` makes their names unique.
-    #[tim_macros::boxed]
     pub(super) async fn with_accounts(it: &'a Administered, label: &str) -> Self {
         let mut world = Self {
             it,
