@@ -267,7 +267,6 @@ impl Outbox {
         );
         let excess = u32::try_from(count.await.ok()?).ok()?.saturating_sub(waiting_max);
         let to = self.consumer.recipient();
-        let level = self.runtime.databases.store().features().level();
         // The format of login states cannot express a gap.
         let level = self.runtime.databases.store().features().level();
         let names_gap = to != Recipient::LoginStates && level >= outbox::DROPPED_LEVEL;
