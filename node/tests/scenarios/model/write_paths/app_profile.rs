@@ -66,7 +66,6 @@ async fn start(settings: &str) -> Administered {
 }
 
 /// The writer has founded a room with the reader, and is a friend of the third account.
-#[tim_macros::boxed]
 async fn world(it: &Administered) -> World<'_> {
     let mut world = World::with_accounts(it, "").await;
     let created = world
