@@ -78,6 +78,15 @@ impl Accounts {
         accounts.remove(&key(server, name)).map(|account| account.node)
     }
 
+    /// Returns the names of the file's accounts on `server`, by ID.
+    pub(super) fn names(path: &Path, server: &str) -> BTreeMap<String, String> {
+        let suffix = key(server, "");
+        let accounts = read(path).unwrap_or_default().into_iter();
+        accounts
+            .filter_map(|(key, account)| Some((account.node, key.strip_suffix(&suffix)?.to_owned())))
+            .collect()
+    }
+
     /// Returns an account that the CLI has registered.
     pub fn get(&self, name: &str) -> Option<&Account> {
         self.accounts.get(&key(&self.server, name))

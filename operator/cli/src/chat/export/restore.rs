@@ -16,6 +16,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use std::collections::BTreeMap;
 use std::path::Path;
+use tim_client::Client;
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey, Trust};
 use tim_client::wire::TimUserBean;
 use tim_client::wire::extension::contact;
@@ -103,10 +104,10 @@ pub async fn import(terminal: &Terminal, global: &Global, arguments: &ImportArgu
         queries.responses(client.change_profile(profile).await).await?;
         terminal.result("Restored the profile.");
     }
-    let people = NameResolver::seen_from(&place, name, client.node());
+    let mut people = NameResolver::seen_from(&place, name, client.node());
     for contact in &contents.contacts {
         let found = match &encryption {
-            Some(encryption) => find(encryption, &people, contact).await?,
+            Some(encryption) => find(encryption, &client, &mut people, contact).await?,
             None => None,
         };
         let outcome = restore_contact(&mut queries, contact, found.as_deref()).await?;
@@ -197,14 +198,17 @@ fn recovery_key(files: &KeyFiles, is_named: bool, identity: &Identity) -> Outcom
 /// same name.
 async fn find(
     encryption: &Encryption,
-    people: &NameResolver<'_>,
+    client: &Client,
+    people: &mut NameResolver<'_>,
     contact: &Contact,
 ) -> Outcome<Option<String>> {
     let Some(fingerprint) = &contact.fingerprint else {
         return Ok(None);
     };
     let mut candidates = vec![contact.account.clone()];
-    candidates.extend(contact.name.as_ref().map(|name| people.id(name)));
+    if let Some(name) = &contact.name {
+        candidates.push(people.find(client, name).await);
+    }
     candidates.dedup();
     let mut device = encryption.device().await;
     for account in candidates {

@@ -4,6 +4,7 @@ use super::file::Draft;
 use super::queries::{Queries, failed};
 use super::record::{self, Contact, FORMAT, Flags, Header, Message, Record, Room, VERSION};
 use crate::arguments::{ExportArguments, Global};
+use crate::chat::accounts::Accounts;
 use crate::chat::keys::{self, KeyFiles};
 use crate::chat::network::Owner;
 use crate::chat::opening::{self, Login, Purpose};
@@ -37,7 +38,7 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         return Err(failure.remedy("choose another name, or delete the file"));
     }
     let mut draft = Draft::create(path)?;
-    let (login, files) = log_in(terminal, global, arguments).await?;
+    let (login, files, mut names) = log_in(terminal, global, arguments).await?;
     let client = login.client.clone();
     let mut queries = Queries {
         client: login.client,
@@ -56,7 +57,11 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         let profile = record::to_json(&profile);
         draft.write(&Record::Profile { profile })?;
     }
-    let (contacts, rooms) = conversations(&mut queries).await?;
+    let (mut contacts, rooms) = conversations(&mut queries).await?;
+    // Keyed IDs differ between servers, so an import finds a contact by its name.
+    for contact in contacts.iter_mut().filter(|contact| contact.name.is_none()) {
+        contact.name = names.remove(&contact.account);
+    }
     // Unread events would block the responses.
     drop(queries);
 
@@ -89,24 +94,29 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
     Ok(Exit::Done)
 }
 
-/// Logs in as the account or its address.
+/// Logs in as the account or its address. Also returns the login names that this machine knows, by ID.
 async fn log_in(
     terminal: &Terminal,
     global: &Global,
     arguments: &ExportArguments,
-) -> Outcome<(Login, KeyFiles)> {
+) -> Outcome<(Login, KeyFiles, BTreeMap<String, String>)> {
     let login = &arguments.login;
     if !arguments.network {
         let place = place(global, login).await?;
         let session = opening::open(terminal, &place, &login.account, Purpose::Export).await?;
-        return Ok((session, KeyFiles::of(&place, login)));
+        let (file, server) = place.accounts_file();
+        return Ok((
+            session,
+            KeyFiles::of(&place, login),
+            Accounts::names(&file, &server),
+        ));
     }
     let owner = Owner::at_any_host(terminal, global, login).await?;
     owner.require_keys()?;
     let files = owner.key_files(global, login, owner.address()?);
     let session = owner.log_in_for_export().await?;
     owner.close().await;
-    Ok((session, files))
+    Ok((session, files, BTreeMap::new()))
 }
 
 /// Uses this machine's device, and adds it if a recovery key is given. Returns whether it can decrypt.

@@ -57,9 +57,10 @@ fn released_export_imports_into_a_new_cluster() {
     for release in releases_with_messenger() {
         let fixture = Extracted::new(&release, "sqlite");
         std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
+        // These exports know their contacts only by derived IDs.
         let manifest = json!({
             "apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "metadata": {"name": "chat"},
-            "spec": {"replicas": 1, "config": {"inline": {"sessions": {"per_account_max": 10}}}},
+            "spec": {"replicas": 1, "config": {"inline": {"accounts": {"ids": "derived"}}}},
         });
         std::fs::write(fixture.place.file(), manifest.to_string()).unwrap();
         let port = tim_test_support::free_port().unwrap();
