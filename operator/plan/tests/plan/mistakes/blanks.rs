@@ -29,7 +29,7 @@ fn every_listed_restriction_exists_and_a_null_setting_is_refused_with_its_path()
             "{field}"
         );
     }
-    let entries = "accounts.providers = [{required_claims.a = []}]\n\
+    let entries = "accounts.providers = [{required_claims.a = [], create_accounts = true}]\n\
                    admin.tokens = [{name = '', role = 'read', sha256 = '', tenant = ''}]\n\
                    tenants.list = [{domain = '', jwt = {}, send_hook = {}, push = {}}]";
     let settings = json!(toml::from_str::<NodeConfig>(entries).unwrap());
