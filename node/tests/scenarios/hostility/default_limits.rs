@@ -123,7 +123,8 @@ async fn guesses_are_limited_per_account_and_lock_out_no_known_device() {
 #[tim_macros::scenario]
 async fn user_has_a_message_size_and_a_daily_budget_but_the_backend_has_none() {
     const LARGE: usize = 250 << 10;
-    let daily = format!("{DEFAULTS}[limits]\nstored_bytes_per_account_per_day = 600000\n");
+    let daily =
+        format!("body_bytes_max = 400000\n{DEFAULTS}[limits]\nstored_bytes_per_account_per_day = 600000\n");
     let it = Administered::start(1, &daily).await;
     let mut alice = it.cluster.person(0, "alice").await;
     let mut bob = it.cluster.person(0, "bob").await;
