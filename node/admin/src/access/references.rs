@@ -8,8 +8,10 @@ use super::Caller;
 use super::names::Named;
 use crate::operations::{self, rooms};
 use crate::problem::Problem;
+use axum::http::StatusCode;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
+use tim_catalogue::administration::NO_SUCH_ACCOUNT;
 use tim_core::id::{AccountId, RoomId};
 use tim_node_service::messenger::Chat;
 use utoipa::ToSchema;
@@ -180,9 +182,9 @@ impl<N> Caller<N> {
         for (text, named) in &names.0 {
             let Named::Account(id) = named else {
                 let observed = format!(
-                    "{text:?} has no account in the room's domain: declare it with PUT /accounts/name:NAME"
+                    "{field}: {text:?} has no account in the room's domain: declare it with PUT /accounts/name:NAME"
                 );
-                return Err(Problem::field(field, &observed));
+                return Err(Problem::new(StatusCode::NOT_FOUND, &NO_SUCH_ACCOUNT, observed));
             };
             texts.insert(id.clone(), text.clone());
         }

@@ -24,6 +24,7 @@ mod conversations;
 mod declarations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod deleted_rooms;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod deletions;
 mod described_names;
 mod devices;
