@@ -29,6 +29,8 @@ async fn assert_refused_for_iat(it: &Administered) {
 
 #[tim_macros::boxed]
 async fn is_reported(it: &Administered) -> bool {
+    // A node caches the overview for a second.
+    it.cluster.advance(Duration::from_secs(2)).await;
     let (status, cluster) = it.get(0, "/cluster").await;
     assert_eq!(status, 200);
     cluster["advice"].to_string().contains("TIM-N272")
