@@ -352,7 +352,10 @@ async fn colliding_name_reaches_no_account_however_it_was_bound() {
         let registered = post(cluster, Command::Register, &in_domain(COLLIDER, way)).await;
         assert_eq!(outcome(registered), Err(4101), "{way}");
         let open = open_paths(&it, OWNER, way, &id).await;
-        assert_eq!(open.len(), 8, "{way}: {open:?}");
+        // With `keep_passwords`, the JWT login has not adopted the registered account.
+        assert_eq!(open.contains(&"import"), way != "register", "{way}");
+        let others = open.iter().filter(|path| **path != "import");
+        assert_eq!(others.count(), 7, "{way}: {open:?}");
     }
 }
 
