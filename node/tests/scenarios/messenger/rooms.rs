@@ -11,7 +11,7 @@ use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::extension::{TimRequest, event, op};
-use tim_wire::structs::business::PULL_ROOM;
+use tim_wire::structs::business::{CANCEL_ROOM, PULL_ROOM};
 use tim_wire::structs::operation;
 use tim_wire::{Command, Encoding};
 
@@ -55,7 +55,7 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         format!("{refused:?}").contains("open_invitations_max"),
         "{refused:?}"
     );
-    assert_eq!(status(&it, "DELETE", &format!("/rooms/{ended}")).await, 204);
+    inviter.performs(CANCEL_ROOM, &ended, None).await;
     for _ in 0..2 {
         inviter.accepted(Command::Business, &invite).await;
     }

@@ -6,7 +6,8 @@ use tim_wire::Command;
 use tim_wire::extension::{TimFetch, op};
 
 /// The routes that begin so need no probe, because a tenant's token is refused on all of them.
-const CLUSTER_WIDE: [&str; 4] = [
+const CLUSTER_WIDE: [&str; 5] = [
+    "/deleted-rooms",
     "/tenants/crossings",
     "/tenants/inferences",
     "/import",
