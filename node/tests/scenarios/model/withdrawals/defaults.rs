@@ -6,8 +6,8 @@ use super::ways::removal;
 use crate::support::administered::Administered;
 use crate::support::provider::text;
 use crate::support::{TestCluster, backend};
+use futures::future::join_all;
 use serde_json::{Value, json};
-use std::time::Duration;
 use tim_test_support::push::PushReceiver;
 
 const NEW_PASSWORD: &str = "the second secret";
@@ -86,12 +86,10 @@ async fn no_grant_survives_a_withdrawal() {
     let cluster = TestCluster::prepare(2, &["d0", "d1"]).with_attachments("");
     let sections = format!("[security]\n{}\n", push.config());
     let it = Box::pin(backend::start_on(cluster, &sections)).await;
-    let mut differences = Vec::new();
-    for withdrawal in Withdrawal::ALL {
-        differences.extend(check(&it, withdrawal, &push.endpoint("phone")).await);
-        // Restores the address's budget of failed logins.
-        it.cluster.advance(Duration::from_secs(10)).await;
-    }
+    let endpoint = push.endpoint("phone");
+    // At the same time, because each withdrawal waits for the end of its second.
+    let checks = Withdrawal::ALL.map(|withdrawal| check(&it, withdrawal, &endpoint));
+    let differences = join_all(checks).await.concat();
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 

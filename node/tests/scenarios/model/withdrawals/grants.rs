@@ -132,7 +132,7 @@ impl Owner<'_> {
             Grant::AttachmentPath => Held::Path(self.download_path(&mut session).await),
         };
         session.close().await;
-        self.it.cluster.advance(PAUSE).await;
+        tokio::time::sleep(PAUSE).await;
         held
     }
 
@@ -169,7 +169,7 @@ impl Owner<'_> {
             }
             Held::Login(auth) => {
                 let refusal = it.cluster.try_login(node, auth).await.err();
-                it.cluster.advance(PAUSE).await;
+                tokio::time::sleep(PAUSE).await;
                 refusal.map(i64::from)
             }
             Held::Fetch(auth) => fetch(port, auth).await,
