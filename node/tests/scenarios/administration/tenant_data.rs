@@ -175,11 +175,15 @@ async fn export_restores_a_tenant_with_its_logins_in_another_cluster() {
         format!("/rooms/{room}/history?after=1"),
         format!("/tenants/export/file?room={room}&number=1"),
     ] {
-        assert_eq!(
-            new.must("GET", &path, Value::Null).await,
-            old.must("GET", &path, Value::Null).await,
-            "{path}"
-        );
+        let mut expected = old.must("GET", &path, Value::Null).await;
+        // An export does not say who has created an account.
+        for list in ["accounts", "bots"] {
+            let items = expected.get_mut(list).and_then(Value::as_array_mut);
+            for item in items.into_iter().flatten().filter_map(Value::as_object_mut) {
+                item.remove("createdBy");
+            }
+        }
+        assert_eq!(new.must("GET", &path, Value::Null).await, expected, "{path}");
     }
     let history = new
         .must("GET", &format!("/accounts/{alice}/history/{bob}"), Value::Null)
