@@ -68,6 +68,7 @@ pub(super) async fn run(plan: Plan) -> Vec<String> {
     }
     if plan.has_crossings {
         Box::pin(own.prepare("crossings", &other.values)).await;
+        Box::pin(other.prepare("foreign crossings", &own.values)).await;
     }
     // Both settings prevent some of the stored relations.
     if plan.has_crossings || plan.limits_reach {
