@@ -1213,6 +1213,17 @@ spec:
                     required:
                     - request
                     type: object
+                  tlsProxy:
+                    description: |-
+                      IP addresses or CIDR ranges from which the gateway connects. The route is created only with them,
+                      because they confirm that clients reach the gateway only over TLS. They are added to
+                      `listeners.trusted_proxies`, so a change triggers a rolling restart.
+                    items:
+                      maxLength: 64
+                      pattern: ^[0-9a-fA-F.:]+(/[0-9]{1,3})?$
+                      type: string
+                    maxItems: 16
+                    type: array
                 required:
                 - parentRefs
                 type: object
@@ -1268,10 +1279,21 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                  tlsProxy:
+                    description: |-
+                      IP addresses or CIDR ranges from which the ingress controller connects. Without `tlsSecretName`, they
+                      confirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a
+                      change triggers a rolling restart.
+                    items:
+                      maxLength: 64
+                      pattern: ^[0-9a-fA-F.:]+(/[0-9]{1,3})?$
+                      type: string
+                    maxItems: 16
+                    type: array
                   tlsSecretName:
                     description: |-
                       TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`
-                      section.
+                      section, and needs `tlsProxy`.
                     maxLength: 253
                     minLength: 1
                     type: string
@@ -1386,6 +1408,17 @@ spec:
                           maximum: 65535
                           minimum: 1
                           type: integer
+                        tlsProxy:
+                          description: |-
+                            IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or
+                            LoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,
+                            so a change triggers a rolling restart.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-fA-F.:]+(/[0-9]{1,3})?$
+                            type: string
+                          maxItems: 16
+                          type: array
                         type:
                           default: ClusterIP
                           description: Type of the Service.
@@ -1429,6 +1462,11 @@ spec:
                     own mutual TLS; remove tls and certificateSecretRef'
                   rule: self.all(l, l.name != 'border' && l.name != 'directory' ||
                     !l.tls)
+                - message: 'TIM-C102 listeners: no proxy can terminate the TLS of
+                    border and directory; remove service.tlsProxy'
+                  rule: self.all(l, l.name != 'border' && l.name != 'directory' ||
+                    !has(l.service) || !has(l.service.tlsProxy) || size(l.service.tlsProxy)
+                    == 0)
                 - message: 'TIM-C102 listeners: certificateSecretRef requires tls:
                     true'
                   rule: self.all(l, !has(l.certificateSecretRef) || l.tls)

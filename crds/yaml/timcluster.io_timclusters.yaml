@@ -321,6 +321,11 @@ spec:
                       request: {description: "Time limit for a request and its whole response, such as 90s or 1h30m. 0s disables it.", maxLength: 28, pattern: "^([0-9]{1,5}(h|m|s|ms)){1,4}$", type: string}
                     required: [request]
                     type: object
+                  tlsProxy:
+                    description: "IP addresses or CIDR ranges from which the gateway connects. The route is created only with them,\nbecause they confirm that clients reach the gateway only over TLS. They are added to\n`listeners.trusted_proxies`, so a change triggers a rolling restart."
+                    items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
+                    maxItems: 16
+                    type: array
                 required: [parentRefs]
                 type: object
               image: {description: "Node container image. Defaults to the operator's default image at cluster creation; upgrading the\noperator does not change it. Ignored by `tim up`.", maxLength: 512, minLength: 1, type: string}
@@ -346,7 +351,12 @@ spec:
                     - {message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}
                   host: {description: "Host name that clients connect to.", maxLength: 253, pattern: "^(\\*\\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$", type: string}
                   ingressClassName: {description: "Name of the IngressClass. If unset, the default class is used.", maxLength: 253, minLength: 1, type: string}
-                  tlsSecretName: {description: "TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`\nsection.", maxLength: 253, minLength: 1, type: string}
+                  tlsProxy:
+                    description: "IP addresses or CIDR ranges from which the ingress controller connects. Without `tlsSecretName`, they\nconfirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a\nchange triggers a rolling restart."
+                    items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
+                    maxItems: 16
+                    type: array
+                  tlsSecretName: {description: "TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`\nsection, and needs `tlsProxy`.", maxLength: 253, minLength: 1, type: string}
                 required: [host]
                 type: object
               listeners:
@@ -397,6 +407,11 @@ spec:
                           maxItems: 64
                           type: array
                         nodePort: {description: "Port on every Kubernetes node. If unset, Kubernetes allocates one.", maximum: 65535.0, minimum: 1.0, type: integer}
+                        tlsProxy:
+                          description: "IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or\nLoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,\nso a change triggers a rolling restart."
+                          items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
+                          maxItems: 16
+                          type: array
                         type: {default: ClusterIP, description: "Type of the Service.", enum: [ClusterIP, NodePort, LoadBalancer], type: string}
                       type: object
                       x-kubernetes-validations:
@@ -413,6 +428,7 @@ spec:
                 - {message: "TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port", rule: "self.all(l, l.port != 5083)"}
                 - {message: "TIM-C102 listeners: two listeners cannot share a port", rule: "self.all(l, self.exists_one(other, other.port == l.port))"}
                 - {message: "TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef", rule: "self.all(l, l.name != 'border' && l.name != 'directory' || !l.tls)"}
+                - {message: "TIM-C102 listeners: no proxy can terminate the TLS of border and directory; remove service.tlsProxy", rule: "self.all(l, l.name != 'border' && l.name != 'directory' || !has(l.service) || !has(l.service.tlsProxy) || size(l.service.tlsProxy) == 0)"}
                 - {message: "TIM-C102 listeners: certificateSecretRef requires tls: true", rule: "self.all(l, !has(l.certificateSecretRef) || l.tls)"}
               managedDatabases:
                 description: "Databases that the operator creates and retires, in addition to `databases`. Implies Balanced mode."

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-Z75O4JOT.js";import"./chunk-UFGV77RF.js";import"./chunk-5KO5CSQZ.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
