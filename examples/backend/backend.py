@@ -72,7 +72,9 @@ class Handler(BaseHTTPRequestHandler):
             self.respond(403, "text/plain", b"invalid signature")
             return
         for event in json.loads(body)["events"]:
-            on_message(event)
+            # Other types, such as events.dropped, are only acknowledged.
+            if event["type"] == "message.sent":
+                on_message(event)
         self.respond(200, "text/plain", b"")
 
     def respond(self, status: int, media_type: str, body: bytes) -> None:
