@@ -186,7 +186,10 @@ impl SignOns {
     /// Returns the keys under which the index must list the account.
     #[must_use]
     pub fn index_keys(&self) -> BTreeSet<Key> {
-        self.links.keys().chain(&self.subjects).copied().collect()
+        let mut keys: BTreeSet<Key> = self.links.keys().chain(&self.subjects).copied().collect();
+        // Many accounts have it.
+        keys.remove(&binding::undated_marker().key());
+        keys
     }
 
     /// Returns a credential's sign-on, unless that has ended.

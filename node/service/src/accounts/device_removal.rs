@@ -2,6 +2,7 @@
 
 use super::Accounts;
 use super::device_lists::{Ownership, log_out_removed};
+use super::jwt_revocation::record_withdrawal;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_core::device::DeviceList;
@@ -100,7 +101,7 @@ impl Accounts {
             let is_other = list.class_of(id).is_some_and(|class| Some(class) != caller);
             // A lost device also has its JWT or the provider's cookie, and could return under another ID.
             if list.has_signed_on(id) || (has_jwts && is_other) {
-                list.sign_ons.require_authentication(now_ms);
+                record_withdrawal(&self.runtime, &mut list.sign_ons, now_ms);
             }
             let classes = list.remove(id, now_ms);
             list.was_removed(id).then_some(classes)

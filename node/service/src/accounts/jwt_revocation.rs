@@ -12,13 +12,18 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::TOKENS_UNDATED;
+use tim_core::device::sign_on::SignOns;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::AccountId;
+use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::SecurityStamp;
 use tokio::time::Instant;
 
 /// How far the issuer's clock may be behind before it dates a new token into the revoked second.
 const SKEW_MS: i64 = 250;
+/// The level from which a withdrawal records that it revokes the tokens without a time.
+const UNDATED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// How long after the last token without a time the status reports it.
 const ADVICE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
@@ -60,14 +65,26 @@ impl JwtRevocation {
     }
 
     fn is_revocable(&self, tokens: &Tokens) -> bool {
+        tokens.config.revocable || self.is_of_provider(tokens)
+    }
+
+    /// A provider's tokens would be a way around its revoked sign-ons, so they are always revocable.
+    fn is_of_provider(&self, tokens: &Tokens) -> bool {
         let providers = self
             .providers
             .configs_of(tokens.tenant.as_ref().map_or("", |tenant| tenant.as_str()));
-        // A provider's tokens would otherwise be a way around its revoked sign-ons.
-        let is_provider = providers
+        providers
             .iter()
-            .any(|provider| provider.issuer == tokens.config.issuer);
-        tokens.config.revocable || is_provider
+            .any(|provider| provider.issuer == tokens.config.issuer)
+    }
+
+    /// Returns whether an account's withdrawals revoke a token without a valid time. Those below
+    /// [`UNDATED_LEVEL`] count only if 0.8.0 has applied them too, so that an upgrade locks nobody out.
+    fn revokes_undated(&self, tokens: &Tokens, claims: &Claims, sign_ons: &SignOns) -> bool {
+        let domain = tokens.tenant.as_ref().map(Tenant::as_str);
+        let was_revocable = self.runtime.config.states_revocable(domain) || self.is_of_provider(tokens);
+        let has_time = claim_time(claims, "auth_time").is_some() || claim_time(claims, "iat").is_some();
+        sign_ons.has_revoked_undated() || (was_revocable && !has_time)
     }
 
     /// Returns whether an account can log in with JWTs that the cluster can revoke.
@@ -135,9 +152,14 @@ impl JwtRevocation {
         let Some(access) = self.runtime.databases.device_access(account).await? else {
             return Ok(Standing::Valid(None));
         };
-        let withdrawn_ms = access.devices.sign_ons.not_before_ms;
+        let sign_ons = &access.devices.sign_ons;
+        let withdrawn_ms = sign_ons.not_before_ms;
         let authenticated = authenticated_at(tokens, claims);
-        if withdrawn_ms == 0 || authenticated.is_some_and(|seconds| seconds > withdrawn_ms / 1_000) {
+        let is_spared = match authenticated {
+            Some(seconds) => seconds > withdrawn_ms / 1_000,
+            None => !self.revokes_undated(tokens, claims, sign_ons),
+        };
+        if withdrawn_ms == 0 || is_spared {
             return Ok(Standing::Valid(Some((access.stamp, read))));
         }
         let reason = authenticated.map_or(UNDATED, |_| OLDER);
@@ -162,6 +184,14 @@ impl JwtRevocation {
         {
             tokio::time::sleep(Duration::from_millis(left_ms)).await;
         }
+    }
+}
+
+/// Records a withdrawal, which makes the account's earlier authentications at a provider or issuer worthless.
+pub(super) fn record_withdrawal(runtime: &Runtime, sign_ons: &mut SignOns, now_ms: i64) {
+    sign_ons.require_authentication(now_ms);
+    if runtime.databases.store().features().level() >= UNDATED_LEVEL {
+        sign_ons.revoke_undated();
     }
 }
 

@@ -1,5 +1,6 @@
 //! An account's security stamp, whose rise revokes everything that was granted under a lower one.
 
+use super::jwt_revocation::record_withdrawal;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
@@ -26,7 +27,7 @@ pub(super) async fn current_stamp(
 pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
     if runtime.config.revokes_authentications() {
         let require = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
-            list.sign_ons.require_authentication(clock::wall_ms())
+            record_withdrawal(runtime, &mut list.sign_ons, clock::wall_ms());
         };
         runtime.databases.change_devices(account, &require).await?;
     }

@@ -49,6 +49,7 @@ mod security;
 mod send_hook;
 mod sessions;
 mod sign_on;
+mod stated;
 mod storage;
 mod streamed_messages;
 mod telemetry;
@@ -177,7 +178,7 @@ pub struct NodeConfig {
     pub limits: Limits,
     /// Logs, metrics and traces.
     pub telemetry: Telemetry,
-    /// The [protecting keys](Self::protections) that a file or a variable sets.
+    /// The [protecting keys](Self::protections) that a file or a variable sets, and a few others.
     #[serde(skip)]
     stated: std::collections::BTreeSet<String>,
 }

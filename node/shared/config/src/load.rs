@@ -162,8 +162,7 @@ pub fn merge(files: &[PathBuf], environment: &BTreeMap<String, String>) -> Resul
         profile => extract(profile)?,
     };
     for tree in trees.into_iter().chain([overrides]).map(Value::from) {
-        let stated = crate::protections::keys().filter(|key| tree.find_ref(key).is_some());
-        config.stated.extend(stated.map(str::to_owned));
+        config.stated.extend(crate::stated::keys_in(&tree));
     }
     crate::secrets::attach(&mut config, environment);
     Ok(config)

@@ -2,11 +2,14 @@
 
 use crate::support::administered::Administered;
 use crate::support::backend;
+use crate::support::eventually;
 use crate::support::person::code;
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_wire::TimAuth;
+
+const HOLD: &str = "[upgrade]\nhold_feature_level = 7\n";
 
 /// Returns tokens without `iat`, and with one in milliseconds.
 fn undated() -> [TimAuth; 2] {
@@ -52,16 +55,26 @@ async fn new_cluster_refuses_a_token_without_iat() {
 
 #[tim_macros::scenario]
 async fn older_cluster_accepts_and_reports_a_token_without_iat_until_a_withdrawal() {
-    let it = Box::pin(backend::start(
-        1,
-        "[security]\n[upgrade]\nhold_feature_level = 7\n",
-    ))
-    .await;
+    let mut it = Box::pin(backend::start(1, &format!("[security]\n{HOLD}"))).await;
     assert!(!is_reported(&it).await);
     for auth in undated() {
         assert_eq!(it.cluster.try_login(0, &auth).await.err(), None);
     }
     assert!(is_reported(&it).await);
+    // It is stored like a withdrawal of 0.8.0.
+    log_out(&it).await;
+
+    it.cluster.extra = it.cluster.extra.replace(HOLD, "");
+    it.cluster.terminate(0).await;
+    Box::pin(it.cluster.run_all()).await;
+    it.cluster.advance(Duration::from_secs(30)).await;
+    eventually("the level rises", async || {
+        it.cluster.status(0).await["featureLevel"]["active"] != 7
+    })
+    .await;
+    for auth in undated() {
+        assert_eq!(it.cluster.try_login(0, &auth).await.err(), None);
+    }
     log_out(&it).await;
     assert_refused_for_iat(&it).await;
     let dated = backend::login("alice", 60);

@@ -93,7 +93,38 @@ impl Identity {
     }
 }
 
+/// A removed binding of nobody, which says that a withdrawal has revoked the JWTs without a time.
+pub(super) fn undated_marker() -> Identity {
+    Identity {
+        issuer: String::new(),
+        claim: format!("{PREFIX}undated"),
+        subject: String::new(),
+        domain: String::new(),
+    }
+}
+
 impl SignOns {
+    /// Records that the account accepts no more JWTs without a time. It needs feature level 8.
+    pub fn revoke_undated(&mut self) {
+        self.mark(undated_marker());
+    }
+
+    /// Returns whether [`Self::revoke_undated`] was called.
+    #[must_use]
+    pub fn has_revoked_undated(&self) -> bool {
+        self.was_unlinked(&undated_marker().key())
+    }
+
+    fn mark(&mut self, identity: Identity) {
+        let marker = Link {
+            changed_ms: 0,
+            is_removed: true,
+            origin: Origin::Derived,
+            identity,
+        };
+        self.links.insert(marker.identity.key(), marker);
+    }
+
     /// Returns the bindings that are in effect.
     pub fn bindings(&self) -> impl Iterator<Item = &Link> {
         self.links
@@ -112,13 +143,7 @@ impl SignOns {
             self.unbind(identity, now_ms);
         }
         if was_removed != Some(false) && identity.needs_binding() {
-            let marker = Link {
-                changed_ms: 0,
-                is_removed: true,
-                origin: Origin::Derived,
-                identity: identity.reset_marker(),
-            };
-            self.links.insert(marker.identity.key(), marker);
+            self.mark(identity.reset_marker());
         }
         true
     }

@@ -78,3 +78,15 @@ fn a_clock_that_was_ahead_does_not_suspend_the_checks() {
     grant.take(2, INTERVAL_MS, 0);
     assert!(grant.is_held_by(1));
 }
+
+#[test]
+fn revocation_of_undated_tokens_is_merged_and_is_no_identity() {
+    let mut ours = super::SignOns::default();
+    ours.require_authentication(1);
+    assert!(!ours.has_revoked_undated());
+    let mut theirs = super::SignOns::default();
+    theirs.revoke_undated();
+    ours.merge(&theirs);
+    assert!(ours.has_revoked_undated() && ours.index_keys().is_empty());
+    assert_eq!(ours.links().chain(ours.bindings()).count(), 0);
+}
