@@ -92,6 +92,8 @@ pub(crate) struct Connection {
     probe: Probe,
     /// The handshake came from Tomcat's WebSocket client, which atim uses.
     pub(crate) is_tomcat: bool,
+    /// The handshake came from a [local client](crate::local_client).
+    pub(crate) is_local: bool,
     /// It has subscribed or pushed to a virtual room, whose frames are not stored.
     uses_virtual_rooms: bool,
     /// The client's address.
@@ -184,6 +186,7 @@ impl Connection {
             turned_away: None,
             probe: Probe::default(),
             is_tomcat: false,
+            is_local: false,
             uses_virtual_rooms: false,
             begun: None,
             arriving: None,

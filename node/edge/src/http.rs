@@ -107,6 +107,7 @@ fn websocket(edge: Arc<Edge>, arrival: &Arrival, upgrade: Upgrade) -> Response {
     arrival.flow.begin_frames(frame_bytes_max, login_bytes_max);
     let mut connection = Box::new(Connection::new(edge, arrival, place));
     connection.is_tomcat = upgrade.is_tomcat;
+    connection.is_local = upgrade.is_local;
     if let Some(refusal) = refusal {
         connection.turn_away(refusal.text());
     }

@@ -4,6 +4,7 @@
 //! buffer and a trait object) would cost every idle client memory and every frame an indirection.
 
 use crate::connection::Socket;
+use crate::local_client;
 use axum::body::Body;
 use axum::extract::OptionalFromRequestParts;
 use axum::http::request::Parts;
@@ -11,7 +12,7 @@ use axum::http::{HeaderMap, Request, Response, header};
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
-use tim_node_runtime::listener::ClientStream;
+use tim_node_runtime::listener::{Arrival, ClientStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
@@ -21,6 +22,7 @@ pub(super) struct Upgrade {
     granted: Response<Body>,
     on_upgrade: OnUpgrade,
     pub(super) is_tomcat: bool,
+    pub(super) is_local: bool,
 }
 
 /// Recognises the handshake of Tomcat's client as atim configures it. Browsers send a `User-Agent`. timgo
@@ -67,11 +69,14 @@ impl<S: Sync> OptionalFromRequestParts<S> for Upgrade {
         *request.version_mut() = parts.version;
         *request.headers_mut() = parts.headers.clone();
         let granted = create_response_with_body(&request, Body::empty).ok();
+        let arrival = parts.extensions.get::<Arrival>();
+        let is_local = arrival.is_some_and(|arrival| local_client::is_local(arrival, &parts.headers));
         let on_upgrade = parts.extensions.remove();
         Ok(granted.zip(on_upgrade).map(|(granted, on_upgrade)| Self {
             granted,
             on_upgrade,
             is_tomcat: is_tomcat(&parts.headers),
+            is_local,
         }))
     }
 }

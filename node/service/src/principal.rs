@@ -16,7 +16,7 @@ const BENCHMARK_RESOURCE: &str = "tim bench";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Traffic {
     User,
-    /// A user that claims to be `tim bench`. It counts as a user unless `limits.exempt_benchmarks` is set.
+    /// `tim bench` on the node's machine. It counts as a user unless the node trusts local clients.
     Benchmark,
     /// The admin APIs, the system and bot accounts, which have neither limit.
     Backend,
@@ -42,6 +42,8 @@ pub struct Principal {
     pub(crate) is_confined: bool,
     /// It stores a streamed message, whose size the stream has limited.
     pub(crate) is_streaming: bool,
+    /// Its client runs on the node's machine.
+    is_local: bool,
 }
 
 impl Principal {
@@ -59,6 +61,7 @@ impl Principal {
             tenant: Tenant::default(),
             is_confined: true,
             is_streaming: false,
+            is_local: false,
         }
     }
 
@@ -97,6 +100,12 @@ impl Principal {
         Self { is_bot, ..self }
     }
 
+    /// Sets whether the user's client runs on the node's machine.
+    #[must_use]
+    pub fn with_local_client(self, is_local: bool) -> Self {
+        Self { is_local, ..self }
+    }
+
     /// Marks the writer of a streamed message.
     pub(crate) fn streaming(mut self) -> Self {
         self.is_streaming = true;
@@ -112,7 +121,7 @@ impl Principal {
     pub(crate) fn traffic(&self) -> Traffic {
         if self.is_administered || self.is_bot || self.account.is_reserved() {
             Traffic::Backend
-        } else if self.address.resource.as_deref() == Some(BENCHMARK_RESOURCE) {
+        } else if self.is_local && self.address.resource.as_deref() == Some(BENCHMARK_RESOURCE) {
             Traffic::Benchmark
         } else {
             Traffic::User

@@ -258,7 +258,6 @@ fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let plain_logs = ("telemetry", "log_json", json!(false));
     let local_clients = [
         ("accounts", "local_registration", json!(true)),
-        ("limits", "exempt_benchmarks", json!(true)),
         ("limits", "registrations_per_address_per_minute", json!(0)),
     ];
     let local_clients = local_clients.into_iter().filter(|_| !is_public);

@@ -48,6 +48,8 @@ pub(crate) struct Live {
     recent_senders: RecentSenders,
     /// Whether it has logged in with a bot credential.
     pub(crate) is_bot: bool,
+    /// Whether its client runs on the node's machine.
+    pub(crate) is_local: bool,
     /// Set if its device stores messages.
     local_store: Option<LocalStore>,
     /// Largest frame that its client accepts, as inferred from its requests.
@@ -111,6 +113,7 @@ impl Live {
             takes_gaps: false,
             recent_senders: RecentSenders::default(),
             is_bot: false,
+            is_local: false,
             tenant: Tenant::default(),
             local_store: None,
             frame_bytes_max,
@@ -153,6 +156,7 @@ impl Live {
             .in_session(self.id)
             .with_local_store(self.local_store)
             .with_bot(self.is_bot)
+            .with_local_client(self.is_local)
             .in_tenant(self.tenant.clone())
     }
 

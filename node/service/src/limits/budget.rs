@@ -224,7 +224,7 @@ impl Budgets {
     ) -> Result<(), Error> {
         let is_metered = match traffic {
             Traffic::User => true,
-            Traffic::Benchmark => !self.runtime.config.limits.exempt_benchmarks,
+            Traffic::Benchmark => !self.runtime.config.trusts_local_clients(),
             Traffic::Backend => false,
         };
         if is_metered && let Err(refusal) = self.daily.pay(account, charge, clock::now()) {

@@ -649,7 +649,7 @@ causes! {
         what: "The account has used up its daily storage budget.",
         why: "The messages, edits, reactions, notices and keys that it has recently sent exceed limits.stored_bytes_per_account_per_day.",
         meaning: "Nothing was stored. The budget refills continuously. The account can still receive, erase, leave and block.",
-        remedy: "send it again after the time in the error, or raise the limit; for tim bench, set limits.exempt_benchmarks",
+        remedy: "send it again after the time in the error, or raise the limit; 0 turns it off, as for a run of tim bench",
         severity: Stays,
     }
 

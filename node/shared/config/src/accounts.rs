@@ -30,9 +30,10 @@ pub struct Accounts {
     /// otherwise `invitation`. The admin APIs, a JWT issuer and an external user database create accounts in
     /// every mode.
     pub registration: Option<Registration>,
-    /// While `registration` is unset, clients on the node's own machine need no invitation code. It has no
-    /// effect with `listeners.trusted_proxies`. `tim up` turns it on unless the cluster is public. Keep it
-    /// off on Kubernetes, where sidecars and port forwards connect from loopback.
+    /// While `registration` is unset, clients on the node's own machine need no invitation code. It also
+    /// exempts `tim bench` on that machine from the daily budget. It has no effect with
+    /// `listeners.trusted_proxies`. `tim up` turns it on unless the cluster is public. Keep it off on
+    /// Kubernetes, where sidecars and port forwards connect from loopback.
     pub local_registration: bool,
     /// Allows direct messages between built-in accounts that are not friends (`message_noauth` in upstream
     /// tim). Blocks and room membership are still enforced.

@@ -84,11 +84,16 @@ impl NodeConfig {
         (!self.accounts.callback.url.is_empty()).then_some("accounts.callback.url")
     }
 
-    /// Behind a proxy, a connection from loopback can be anyone's. Only a code selects a tenant.
+    /// Returns whether a client on the node's machine counts as the administrator's own. Behind a proxy, a
+    /// connection from loopback can be anyone's.
+    #[must_use]
+    pub fn trusts_local_clients(&self) -> bool {
+        self.accounts.local_registration && self.listeners.trusted_proxies.is_empty()
+    }
+
+    /// Only a code selects a tenant.
     fn admits_local_clients(&self, domain: &str) -> bool {
-        self.accounts.local_registration
-            && self.listeners.trusted_proxies.is_empty()
-            && (domain.is_empty() || !self.tenants.enabled)
+        self.trusts_local_clients() && (domain.is_empty() || !self.tenants.enabled)
     }
 }
 

@@ -69,14 +69,6 @@ static RULES: &[Rule] = &[
         effect: "a backend's login token can open an account that someone else has registered",
     },
     Rule {
-        key: "limits.exempt_benchmarks",
-        applies: |config| {
-            config.limits.exempt_benchmarks
-                && (config.has_remote_clients() || !config.listeners.trusted_proxies.is_empty())
-        },
-        effect: "a client that claims to be tim bench has no daily budget",
-    },
-    Rule {
         key: "limits.failed_logins_per_account_per_hour",
         applies: |config| config.limits.failed_logins_per_account_per_hour == 0,
         effect: "many addresses can guess one account's password without a rate limit",
@@ -241,7 +233,6 @@ mod tests {
             &[open],
             &[("accounts.users", "anyone")],
             &[("admin.tim_api_accepts_registered_names", "true")],
-            &[("limits.exempt_benchmarks", "true")],
             &[("limits.failed_logins_per_account_per_hour", "0")],
             &[("limits.failed_logins_per_address_per_minute", "0")],
             &[("limits.message_bytes_max", "0")],

@@ -96,9 +96,6 @@ pub struct Limits {
     /// `stored_bytes_per_account_max`. It refills continuously. Further messages fail with 4111. The admin
     /// APIs, imports and bot accounts are exempt. 0 disables the limit.
     pub stored_bytes_per_account_per_day: u64,
-    /// Exempts the sessions of `tim bench` from `stored_bytes_per_account_per_day`. Any client can claim to
-    /// be one. `tim up` sets it for a cluster that only its own machine can reach.
-    pub exempt_benchmarks: bool,
     /// Maximum size of a stored message or edit from a user, with all its fields, in bytes. A larger one
     /// fails with 4104. The admin APIs, imports and bot accounts are exempt, and streamed messages have their
     /// own limit. 0 leaves only `frame_bytes_max`.
@@ -165,7 +162,6 @@ impl Default for Limits {
             friend_requests_max: 1_000,
             stored_bytes_per_account_max: 0,
             stored_bytes_per_account_per_day: 100 << 20,
-            exempt_benchmarks: false,
             message_bytes_max: 256 << 10,
             big_data_bytes_max: 8 << 20,
             atim_frame_bytes_max: 8 << 10,

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tim_wire::frame::client_frame;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, WireStruct as _};
+use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 
 const DEFAULTS: &str = "[security]\n[accounts]\nregistration = \"open\"\n";
 
@@ -153,4 +154,39 @@ async fn user_has_a_message_size_and_a_daily_budget_but_the_backend_has_none() {
     let body = json!({"id": 5, "peer": bob.id, "text": "x".repeat(300 << 10)});
     let (status, response) = it.api("POST", &path, body).await;
     assert!(status < 300, "{status} {response}");
+}
+
+#[tim_macros::scenario]
+async fn only_a_local_benchmark_is_exempt_from_the_daily_budget() {
+    let settings = "local_registration = true\nallow_non_friend_messages = true\n\
+        [limits]\nstored_bytes_per_account_per_day = 300000\n";
+    let it = Administered::start(1, &format!("{DEFAULTS}{settings}")).await;
+    let bob = it.cluster.register(0, "bob").await;
+    let message = |id| TimMessage {
+        id: Some(id),
+        ..direct(&bob, NORMAL, None, &"x".repeat(200 << 10))
+    };
+    for (name, is_forwarded) in [("alice", false), ("carol", true)] {
+        it.cluster.register(0, name).await;
+        let url = format!("ws://127.0.0.1:{}/tim", it.cluster.port(0));
+        let mut handshake = url.into_client_request().unwrap();
+        if is_forwarded {
+            let address = "192.0.2.7".parse().unwrap();
+            handshake.headers_mut().insert("x-forwarded-for", address);
+        }
+        let connected = Box::pin(tokio_tungstenite::connect_async(handshake)).await;
+        let mut client = Raw::on(connected.unwrap().0);
+        let login = TimAuth {
+            resource: Some("tim bench".to_owned()),
+            ..auth(name, "secret")
+        };
+        client.accepted(Command::Auth, &login).await;
+        client.echo_of(&message(1)).await;
+        if is_forwarded {
+            let used = refusal(client.ack_of(Command::Message, &message(2)).await);
+            assert!(used.starts_with("4111 TIM-P225"), "{used}");
+        } else {
+            client.echo_of(&message(2)).await;
+        }
+    }
 }

@@ -64,7 +64,7 @@ fn rendered_configuration_is_valid() {
     assert!(!config.telemetry.log_json);
     let registrations = config.limits.registrations_per_address_per_minute;
     assert_eq!(registrations, 0, "everybody has one address");
-    assert!(config.limits.exempt_benchmarks);
+    assert!(config.trusts_local_clients());
     assert_eq!(config.admission(""), tim_config::Admission::LocalOrInvitation);
 }
 

@@ -159,6 +159,7 @@ fn accepted(
     let mut live = live.with_extensions(auth.extend.as_ref(), logged_in.local_store);
     live.tenant = logged_in.tenant;
     live.is_bot = logged_in.is_bot;
+    live.is_local = connection.is_local;
     live.is_resumed = logged_in.is_resumed;
     let registration = Registration {
         account: account.clone(),
