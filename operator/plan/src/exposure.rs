@@ -14,6 +14,10 @@ use tim_crds::{
 
 use crate::{action::ObjectId, names};
 
+const HEADER_UNSTATED: &str = "clients could forge their address through a TCP load balancer; set \
+    listeners.forwarded_header in spec.config.inline to none, or to the header that an HTTP proxy sets, \
+    such as x-forwarded-for";
+
 /// An object through which others can reach the nodes.
 pub(crate) struct Entry {
     pub(crate) id: ObjectId,
@@ -100,10 +104,20 @@ pub(crate) fn proxies(cluster: &TimCluster) -> BTreeSet<String> {
         .collect()
 }
 
-/// Checks that nodes accept all [`proxies`].
-pub(crate) fn check_proxies(cluster: &TimCluster) -> Result<(), Report> {
+/// Checks that nodes accept all [`proxies`], and that clients cannot forge their address through one.
+/// `states_header` is whether the spec sets `listeners.forwarded_header`.
+pub(crate) fn check_proxies(cluster: &TimCluster, states_header: bool) -> Result<(), Report> {
     let mut entries = entries(cluster).into_iter();
-    let invalid = entries.find_map(|entry| Some(format!("{}: {}", entry.field, entry.invalid_proxy()?)));
+    let invalid = entries.find_map(|entry| {
+        // An Ingress and a Gateway always speak HTTP.
+        let may_be_tcp = entry.id.kind == "Service" && !entry.proxies.is_empty();
+        let unstated = (may_be_tcp && !states_header).then(|| HEADER_UNSTATED.to_owned());
+        Some(format!(
+            "{}: {}",
+            entry.field,
+            entry.invalid_proxy().or(unstated)?
+        ))
+    });
     invalid.map_or(Ok(()), |observed| {
         Err(Report::new(&configuration::INVALID_VALUE, observed))
     })

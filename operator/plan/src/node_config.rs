@@ -191,7 +191,7 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
 
 /// Adds the spec's `tlsProxy` fields to `listeners.trusted_proxies`.
 fn trust_proxies(cluster: &TimCluster, table: &mut Table) -> Result<(), Report> {
-    exposure::check_proxies(cluster)?;
+    exposure::check_proxies(cluster, holds(table, "listeners.forwarded_header"))?;
     let proxies = exposure::proxies(cluster);
     // A value of another type is refused when the text is read.
     if let Some(Value::Table(listeners)) = table.get_mut("listeners")

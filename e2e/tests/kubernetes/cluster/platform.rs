@@ -53,7 +53,7 @@ async fn full_a_cluster_fits_into_a_platform() -> anyhow::Result<()> {
             "commonMetadata": {"labels": {"team": "im"}},
             "listeners": [{"name": "client", "port": 5080, "service": service}],
             "ingress": {"host": "chat.example.org", "tlsSecretName": "chat-tls"},
-            "config": {"inline": {"accounts.salt": SALT}},
+            "config": {"inline": {"accounts.salt": SALT, "listeners.forwarded_header": "none"}},
             "pod": {"resources": {"requests": {"cpu": "100m"}, "limits": {"cpu": 2}}},
             "drain": {"settleSeconds": 0},
         });

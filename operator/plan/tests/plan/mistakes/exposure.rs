@@ -64,6 +64,15 @@ fn object_without_tls_is_written_only_once_its_proxy_is_named() {
         assert!(is_served(&world));
 
         edit(&mut world, proxy, json!(["10.42.0.0/24"]));
+        if kind == "Service" {
+            world.rest();
+            let message = message_of(&world, "Stalled");
+            assert!(message.contains("listeners.forwarded_header"), "{message}");
+            world.model.edit(|spec| {
+                let key = "listeners.forwarded_header".to_owned();
+                spec.config.inline.insert(key, json!("none"));
+            });
+        }
         world.converge();
         assert_ne!(world.model.objects.get(&id), before.model.objects.get(&id));
     }
