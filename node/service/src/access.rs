@@ -7,6 +7,7 @@ mod erasure;
 mod reach;
 mod rooms;
 mod tenants;
+pub(crate) mod undecided;
 
 use crate::accounts::Accounts;
 use crate::chat::{Chat, Visibility};

@@ -66,6 +66,10 @@ pub fn list() -> Vec<Task> {
         )
         .after(may_change_data)
         .runs(|service| unconfirmed::follow(&service.accounts)),
+        Task::periodic("undecided settings", "Reports new defaults of the profile app")
+            .only_if(|service| !service.runtime.config.undecided_app_keys().is_empty())
+            .after(may_change_data)
+            .runs(|service| crate::access::undecided::follow(&service.runtime)),
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")
             .runs(|service| Arc::clone(service).measure_ceilings()),
         Task::periodic("offline sign-ons", "Checks offline users with their provider")

@@ -844,6 +844,16 @@ causes! {
         severity: Stays,
     }
 
+    APP_PROFILE_UNDECIDED = "TIM-N273" {
+        name: "app_profile_undecided",
+        reason: "AppProfileUndecided",
+        what: "The profile app refuses what it allowed in release 0.8.0.",
+        why: "The cluster may have users from that release, and its configuration does not set the keys that the message names.",
+        meaning: "This is advice, and does not affect health. Users write in their rooms and to their friends. Direct messages between other members, profile changes, new encryption and content that a send hook cannot see are refused unless a key allows them.",
+        remedy: "set each key: to true or a list of fields to allow it again, or to false or [] to keep refusing it",
+        severity: Stays,
+    }
+
     DELETED_ROOMS_KEPT = "TIM-N275" {
         name: "deleted_rooms_kept",
         reason: "DeletedRoomsKept",

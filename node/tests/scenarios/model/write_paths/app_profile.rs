@@ -3,7 +3,7 @@
 use super::world::World;
 use crate::model::hook;
 use crate::support::administered::Administered;
-use crate::support::{TestCluster, backend};
+use crate::support::{TestCluster, backend, eventually};
 use serde_json::{Value, json};
 
 const FIELDS: &str = "accounts.editable_profile_fields";
@@ -164,4 +164,22 @@ async fn encrypted_conversation_outlasts_the_setting() {
     world.keep("epoch", &keys.field("/epoch").unwrap());
     let grants = r#"{"peer":"$third","epoch":"$epoch","session":"s","header":"AA==","boxes":[{"account":"$third","data":"AA=="}]}"#;
     world.must("writer", "putGrants", grants).await;
+}
+
+async fn advice(it: &Administered) -> String {
+    it.get(0, "/cluster").await.1["advice"].to_string()
+}
+
+#[tim_macros::scenario]
+async fn only_an_older_cluster_lists_the_unset_keys_that_refuse_more() {
+    let new = start("").await;
+    let older = start("[upgrade]\nhold_feature_level = 7\n[rooms]\nprivate_messages = false\n").await;
+    eventually("the status reports it", async || {
+        advice(&older).await.contains("TIM-N273")
+    })
+    .await;
+    let listed = advice(&older).await;
+    assert!(listed.contains("accounts.allow_non_friend_messages"), "{listed}");
+    assert!(!listed.contains("rooms.private_messages"), "{listed}");
+    assert!(!advice(&new).await.contains("TIM-N273"));
 }
