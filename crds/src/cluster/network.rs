@@ -156,7 +156,7 @@ pub struct Service {
     pub ip_family_policy: Option<IpFamilyPolicy>,
     /// IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or
     /// LoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,
-    /// so a change triggers a rolling restart.
+    /// so a change triggers a rolling restart. They need `listeners.forwarded_header` in `config.inline`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 64), regex(pattern = PROXY_ADDRESS)))]
     pub tls_proxy: Vec<String>,
