@@ -73,7 +73,7 @@ pub fn list() -> Vec<Task> {
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")
             .runs(|service| Arc::clone(service).measure_ceilings()),
         Task::periodic("offline sign-ons", "Checks offline users with their provider")
-            .only_if(|service| service.accounts.providers.shows_deactivated())
+            .only_if(|service| service.accounts.sign_on.offline_interval().is_some())
             .after(may_change_data)
             .runs(|service| sign_on::check_offline_users(&service.accounts.sign_on)),
         Task::driver("sign-ons", "Checks sessions with their sign-on provider")

@@ -3,13 +3,15 @@
 use super::{log_in, sign_on, start};
 use crate::support::directory::ENABLED;
 use crate::support::eventually;
+use crate::support::messenger::request;
 use crate::support::person::{nodes_query, profile_change};
 use crate::support::provider::{Provider, text};
 use crate::support::raw::Raw;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::extension::op;
+use tim_test_support::push::PushReceiver;
 use tim_wire::extension::profile::{DEACTIVATED, HANDLE};
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, TimUserBean};
 
@@ -138,4 +140,29 @@ async fn leaver_is_deactivated_with_closed_devices_but_not_for_an_expired_sessio
         assert!(status < 300, "{response}");
         assert_eq!(seen(&mut alice, &sam).await.2, is_deactivated, "{method}");
     }
+}
+
+#[tim_macros::scenario]
+async fn leaver_with_a_closed_client_loses_its_push_registration() {
+    let provider = Provider::start().await;
+    let push = Box::pin(PushReceiver::start()).await.unwrap();
+    let entry = provider.entry("staff", "recheck_seconds = 1");
+    let it = start(1, &format!("{entry}\n{}\n", push.config())).await;
+    let finished = sign_on(&it.cluster, &provider, "alice", json!({})).await;
+    let mut alice = log_in(&it.cluster, 0, &finished).await.unwrap();
+    let registration = TimRequest {
+        provider: Some("web".to_owned()),
+        address: Some(push.endpoint("laptop")),
+        ..request(op::REGISTER_PUSH)
+    };
+    alice.call(registration).await;
+    alice.close().await;
+    let path = format!("/accounts/{}/push", text(&finished, "account"));
+    let is_registered = async || it.get(0, &path).await.1["registrations"] != json!([]);
+    it.cluster.advance(Duration::from_secs(20)).await;
+    assert!(is_registered().await);
+
+    provider.records().disabled.insert("alice".to_owned());
+    it.cluster.advance(Duration::from_secs(15)).await;
+    eventually("the registration is deleted", async || !is_registered().await).await;
 }
