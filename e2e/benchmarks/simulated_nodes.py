@@ -16,7 +16,7 @@ FIRST_ADDRESS = IPv4Address("127.83.0.1")
 PEER_PORT = 5083
 SERVICE = "/tim.control.v1.NodeControl"
 SERVING = 2
-FEATURE_LEVEL = 5
+FEATURE_LEVEL = 7
 BUCKETS = 4_096
 # Each call gets one of these variants of its reply, whose counters and samples differ as they do under traffic.
 VARIANTS = (1, 2)
@@ -38,7 +38,7 @@ def framed(message: bytes) -> str:
 
 
 def status_reply(node: str, members: list[str], variant: int) -> str:
-    identity = field(1, node) + field(3, "0.6.0") + field(4, SERVING) + field(6, 1)
+    identity = field(1, node) + field(3, "0.8.0") + field(4, SERVING) + field(6, 1)
     levels = field(18, FEATURE_LEVEL) + field(19, FEATURE_LEVEL)
     traffic = field(9, 100 * variant) + field(23, 1_000 * variant)
     ranges = (field(1, SLOTS * n // len(DATABASES)) + field(2, name) + field(3, 1) for n, name in enumerate(DATABASES))
