@@ -113,6 +113,10 @@ pub struct Account {
     /// The name under which a backend has declared it. Since version 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub declared_name: Option<String>,
+    /// A user has registered it, so a backend's name does not reach it. It applies only to a new account, and
+    /// needs feature level 8.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub self_registered: bool,
 }
 
 /// A user of an OpenID Connect provider.
@@ -146,6 +150,7 @@ impl Account {
             id_rule: None,
             identities: Vec::new(),
             declared_name: None,
+            self_registered: false,
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::profiles;
 use crate::tim::stored_message;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use tim_core::border::account::Provenance;
 use tim_core::border::account::profile::{declared_name, is_unlisted};
 use tim_core::conversation::{Entry, Relation, Relations, Room, RoomMember, Side, Standing};
 use tim_core::device::sign_on::SignOns;
@@ -92,6 +93,7 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, sign_ons: &SignOns
         id_rule: Some(id_rule(ids)),
         identities: identities.collect(),
         declared_name: declared_name(&account.profile),
+        self_registered: account.provenance == Provenance::Registration,
     }))
 }
 

@@ -260,3 +260,23 @@ async fn older_account_keeps_resolving_and_is_reported_until_it_is_adopted() {
     eventually("the advice ends", async || !is_advised(&it).await).await;
     assert!(it.cluster.try_login(0, &login("carol")).await.is_err());
 }
+
+#[tim_macros::scenario]
+async fn exported_account_stays_self_registered() {
+    let derived = format!("{OPEN}ids = \"derived\"\n");
+    let it = Box::pin(Administered::start(1, &derived)).await;
+    let carol = register(&it, "carol").await;
+    eventually("the export has it", async || {
+        json!(it.export_tenant("").await).to_string().contains(&carol)
+    })
+    .await;
+    let copy = Box::pin(Administered::start(1, &derived)).await;
+    let records = it.export_tenant("").await;
+    // An import can be repeated.
+    for _ in 0..2 {
+        copy.import_all(&records).await;
+    }
+    let refused = api(&copy, "PUT", "/accounts/name:carol", json!({}), 409).await;
+    assert_eq!(refused["code"], "TIM-A145");
+    copy.cluster.try_login(0, &login("carol")).await.unwrap();
+}

@@ -176,7 +176,7 @@ async fn export_restores_a_tenant_with_its_logins_in_another_cluster() {
         format!("/tenants/export/file?room={room}&number=1"),
     ] {
         let mut expected = old.must("GET", &path, Value::Null).await;
-        // An export does not say who has created an account.
+        // An export names a creator only if it is a user.
         for list in ["accounts", "bots"] {
             let items = expected.get_mut(list).and_then(Value::as_array_mut);
             for item in items.into_iter().flatten().filter_map(Value::as_object_mut) {

@@ -10,7 +10,8 @@ use crate::feature::FeatureLevel;
 /// another data centre has created the name too. The variants are stored by their position.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Provenance {
-    /// Not recorded: the account is older than [`Self::LEVEL`], comes from an export, or is an address.
+    /// Not recorded: the account is older than [`Self::LEVEL`], comes from an export that does not mark it
+    /// as registered, or is an address.
     #[default]
     Unknown,
     /// An import from another system.

@@ -14,6 +14,8 @@ use tim_node_runtime::clock;
 use tim_store::Block;
 
 const NOT_DELETED: &str = "deleted: an import deletes nothing, so the account is only blocked; use DELETE /api/v1/accounts/{account}";
+const BELOW_LEVEL: &str =
+    "selfRegistered: it needs feature level 8; finish the upgrade, and remove upgrade.hold_feature_level";
 
 /// An account's name and tenant.
 struct Placed {
@@ -37,6 +39,10 @@ impl Batch<'_> {
         if record.deleted && self.resolver.find_departed(&record.account).is_some() {
             self.result.outcomes[index] = Outcome::Unchanged;
             return Ok(());
+        }
+        let level = self.importer.runtime.databases.store().features().level();
+        if record.self_registered && level < Provenance::LEVEL {
+            return Err(BELOW_LEVEL.to_owned().into());
         }
         let placed = self.place(&record)?;
         self.refuse_duplicate(&placed.name.id, &record)?;
@@ -111,8 +117,9 @@ impl Batch<'_> {
         let block = self.wanted_block(&name.id, &record);
         let (account, outcome) = match existing {
             None => {
-                // An export does not say who has created its accounts.
+                // An export says only which of its accounts a user has registered.
                 let provenance = match record.id_rule {
+                    _ if record.self_registered => Provenance::Registration,
                     Some(_) => Provenance::Unknown,
                     None => records::recorded(&self.importer.runtime, Provenance::Import),
                 };
