@@ -68,7 +68,6 @@ mod tests {
         let text = "accounts.jwt.revocable = true\n\
             tenants.list = [{ domain = 'shop', jwt = { revocable = true } }, { domain = 'bank', jwt = {} }]";
         let mut config: NodeConfig = toml::from_str(text).unwrap();
-        config.tenants.enabled = true;
         let domains = [None, Some("other"), Some("shop"), Some("bank")];
         assert_eq!(domains.map(|domain| config.states_revocable(domain)), [false; 4]);
         let tree: figment::value::Dict = toml::from_str(text).unwrap();
