@@ -279,4 +279,9 @@ async fn exported_account_stays_self_registered() {
     let refused = api(&copy, "PUT", "/accounts/name:carol", json!({}), 409).await;
     assert_eq!(refused["code"], "TIM-A145");
     copy.cluster.try_login(0, &login("carol")).await.unwrap();
+
+    api(&copy, "PUT", "/accounts/name:carol?adopt=true", json!({}), 200).await;
+    let record = records.iter().find(|record| record["selfRegistered"] == true);
+    let repeated = copy.must("POST", "/import", record.unwrap().clone()).await;
+    assert_eq!(repeated["outcomes"][0], "refused", "{repeated}");
 }

@@ -16,6 +16,7 @@ use tim_store::Block;
 const NOT_DELETED: &str = "deleted: an import deletes nothing, so the account is only blocked; use DELETE /api/v1/accounts/{account}";
 const BELOW_LEVEL: &str =
     "selfRegistered: it needs feature level 8; finish the upgrade, and remove upgrade.hold_feature_level";
+const TAKEN: &str = "selfRegistered: here, no user has registered this account, or it was adopted; leave its records out, or remove the field if both are one person's";
 
 /// An account's name and tenant.
 struct Placed {
@@ -96,6 +97,10 @@ impl Batch<'_> {
             .filter(|account| account.created_ns != created_ns)
         {
             refuse_self_registered("account", other)?;
+        }
+        let is_taken = |account: &tim_store::Account| account.provenance != Provenance::Registration;
+        if record.self_registered && existing.as_ref().is_some_and(is_taken) {
+            return Err(TAKEN.to_owned().into());
         }
         let mut wanted = Wanted::new(&record, existing.as_ref()).await?;
         let domain = name
