@@ -46,8 +46,10 @@ pub struct Provider {
     pub account_claim: String,
     /// Claim with the display name. Empty leaves the profile to the user.
     pub name_claim: String,
-    /// Keeps users and administrators from changing that name, and updates it at each check.
-    pub lock_name: bool,
+    /// Keeps users and administrators from changing that name, and updates it at each check. If unset, it is
+    /// true unless `name_claim` is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lock_name: Option<bool>,
     /// Claim that profiles show as a verified handle, such as `email`. Empty shows none.
     pub handle_claim: String,
     /// Shows a person as deactivated once the provider refuses them, or an administrator bans them. Nodes
@@ -90,7 +92,7 @@ impl Default for Provider {
             logout_parameters: String::new(),
             account_claim: "sub".to_owned(),
             name_claim: "name".to_owned(),
-            lock_name: false,
+            lock_name: None,
             handle_claim: String::new(),
             show_deactivated: false,
             required_claims: RequiredClaims::new(),
@@ -120,6 +122,12 @@ impl Provider {
     #[must_use]
     pub fn setting(&self, key: &str) -> String {
         format!("{}.{key}", self.section())
+    }
+
+    /// Returns whether only the provider decides its users' display names.
+    #[must_use]
+    pub fn locks_name(&self) -> bool {
+        self.lock_name.unwrap_or(!self.name_claim.is_empty())
     }
 
     /// Returns whether the provider may redirect to a URL. An app on loopback chooses its port (RFC 8252,
@@ -169,7 +177,7 @@ impl Provider {
         ] {
             LoadError::in_range(&self.setting(key), value, valid)?;
         }
-        let has_name = !self.lock_name || !self.name_claim.is_empty();
+        let has_name = !self.locks_name() || !self.name_claim.is_empty();
         self.require(
             has_name,
             "lock_name",
@@ -376,6 +384,18 @@ mod tests {
                 error.contains(&format!(".{}", line.split(' ').next().unwrap())),
                 "{line}: {error}"
             );
+        }
+    }
+
+    #[test]
+    fn name_is_locked_by_default_if_the_provider_supplies_it() {
+        for (line, is_locked) in [
+            ("", true),
+            ("name_claim = ''", false),
+            ("lock_name = false", false),
+        ] {
+            validated(&[with(line)]).unwrap();
+            assert_eq!(with(line).locks_name(), is_locked, "{line}");
         }
     }
 

@@ -78,14 +78,14 @@ impl SignOn {
             locked_name: known
                 .locked_name
                 .clone()
-                .filter(|_| all.iter().any(|one| one.lock_name)),
+                .filter(|_| all.iter().any(|one| one.locks_name())),
             handle: known
                 .handle
                 .clone()
                 .filter(|_| all.iter().any(|one| !one.handle_claim.is_empty())),
             is_deactivated: false,
         };
-        if config.lock_name {
+        if config.locks_name() {
             wanted.locked_name = display_name(provider, claims).or(wanted.locked_name);
         }
         if !config.handle_claim.is_empty() && claims.mentions(&config.handle_claim) {

@@ -57,7 +57,7 @@ async fn complete(
     let lacks_flag = |claim: &String| FLAGGED_CLAIMS.contains(&claim.as_str()) && claims.lacks_flag(claim);
     let needs_claim = deciding.iter().copied().any(lacks);
     let needs_flag = deciding.iter().copied().any(lacks_flag);
-    let lacks_name = (is_new || config.lock_name) && lacks(&config.name_claim);
+    let lacks_name = (is_new || config.locks_name()) && lacks(&config.name_claim);
     let lacks_handle = lacks(&config.handle_claim) || lacks_flag(&config.handle_claim);
     if !(needs_claim || needs_flag || lacks_name || lacks_handle) {
         return Ok(());
@@ -175,7 +175,7 @@ impl SignOn {
     ) -> Result<Claims, Failure> {
         let config = &provider.config;
         let decides_access = !provider.required_claims()?.is_empty() || config.console.is_some();
-        let shows_claims = config.lock_name || !config.handle_claim.is_empty();
+        let shows_claims = config.locks_name() || !config.handle_claim.is_empty();
         // An address or a user name can turn unverified.
         let is_wanted = decides_access || shows_claims || is_reassignable(&config.account_claim);
         if granted.id_token.is_some() && (is_wanted || self.callback.is_configured()) {

@@ -15,7 +15,7 @@ use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::node_kind;
 use tim_wire::{Command, TimUserBean};
 
-const KEYS: &str = "recheck_seconds = 1\nlock_name = true\nhandle_claim = 'email'\nshow_deactivated = true";
+const KEYS: &str = "recheck_seconds = 1\nhandle_claim = 'email'\nshow_deactivated = true";
 
 /// Returns the name, the handle and whether the person is deactivated.
 async fn seen(viewer: &mut Raw, account: &str) -> (String, Option<String>, bool) {
