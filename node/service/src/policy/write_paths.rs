@@ -5,7 +5,7 @@
 //! the table.
 
 use Ending::{Ban, Block, Closing, Mute, Removal};
-use Hook::{NoText, OwnSetting, Seen, Unseen};
+use Hook::{NoText, OwnSetting, Seen, Unseen, UnseenMessage};
 use tim_wire::Command;
 
 /// A way in which a user's right to write ends.
@@ -34,6 +34,8 @@ pub enum Hook {
     NoText,
     /// While a hook is configured, the path needs `accounts.allow_unmoderated_content`.
     Unseen,
+    /// While a hook is configured, the path needs `accounts.allow_unmoderated_messages`.
+    UnseenMessage,
     /// The hook does not read it, and this key or section turns the path on and off.
     OwnSetting(&'static str),
 }
@@ -77,7 +79,7 @@ write_paths! {
     Edit: "edit", Ending::ALL, Seen;
     Reaction: "reaction", Ending::ALL, Seen;
     Streamed: "streamed message", Ending::ALL, Seen;
-    Transient: "transient message or big data", Ending::ALL, Unseen;
+    Transient: "transient message or big data", Ending::ALL, UnseenMessage;
     Typing: "typing", Ending::ALL, NoText;
     Upload: "attachment", Ending::ALL, OwnSetting("attachments");
     Forward: "forwarded attachment", Ending::ALL, OwnSetting("attachments");

@@ -20,6 +20,11 @@ struct Rule {
 /// Sorted by key.
 static RULES: &[Rule] = &[
     Rule {
+        key: "accounts.allow_unmoderated_messages",
+        applies: |config| config.accounts.allow_unmoderated_messages,
+        effect: "users can bypass a send hook with transient messages and big data",
+    },
+    Rule {
         key: "accounts.burn_unmarked_messages",
         applies: |config| config.accounts.burn_unmarked_messages,
         effect: "a recipient can erase any direct message from its sender's history",
@@ -224,6 +229,7 @@ mod tests {
         let open = ("accounts.registration", "open");
         // The first setting of each case is the listed one.
         let cases: &[&[(&str, &str)]] = &[
+            &[("accounts.allow_unmoderated_messages", "true")],
             &[("accounts.burn_unmarked_messages", "true")],
             &[("accounts.jwt.allow_registration", "true")],
             &[("accounts.jwt.keep_passwords", "true")],

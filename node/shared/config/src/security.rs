@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// The habits of upstream tim.
 const COMPATIBLE: &str = r#"
+accounts.allow_unmoderated_messages = true
 accounts.burn_unmarked_messages = true
 accounts.passwords.characters_min = 1
 accounts.registration = "open"
@@ -112,6 +113,7 @@ mod tests {
         let mut expected = NodeConfig::default();
         expected.security.profile = Profile::Compatible;
         expected.stated.clone_from(&compatible.stated);
+        expected.accounts.allow_unmoderated_messages = true;
         expected.accounts.burn_unmarked_messages = true;
         expected.accounts.passwords.characters_min = 1;
         expected.accounts.registration = Some(Registration::Open);

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 const FIELDS: &str = "accounts.editable_profile_fields";
 const UNMODERATED: &str = "accounts.allow_unmoderated_content";
+const TRANSIENT: &str = "accounts.allow_unmoderated_messages";
 const KEYS: &str = r#"{"record":"AA==","vault":"AA=="}"#;
 
 /// The setting that a refusal names, and the request.
@@ -35,11 +36,11 @@ const REFUSED: &[(&str, &str, &str)] = &[
         r#"{"msType":2,"odType":1,"toTid":{"node":"$reader"},"roomTid":{"node":"$room"},"dataString":"$text"}"#,
     ),
     (
-        UNMODERATED,
+        TRANSIENT,
         "90",
         r#"{"msType":3,"odType":5,"roomTid":{"node":"$room"},"dataString":"$text"}"#,
     ),
-    (UNMODERATED, "95", "$third|$text"),
+    (TRANSIENT, "95", "$third|$text"),
     (
         UNMODERATED,
         "42",
@@ -50,19 +51,21 @@ const REFUSED: &[(&str, &str, &str)] = &[
 
 const ALLOWING: &str = "[rooms]\nprivate_messages = true\n[accounts]\nallow_non_friend_messages = true\n\
     allow_encryption = true\nallow_unmoderated_content = true\nshow_declared_names = true\n\
+    allow_unmoderated_messages = true\n\
     editable_profile_fields = [\"nickname\", \"cover\", \"unlisted\", \"status\"]\n";
 
 #[tim_macros::boxed]
 async fn start(settings: &str) -> Administered {
+    start_with(backend::APP_PROFILE, settings).await
+}
+
+#[tim_macros::boxed]
+async fn start_with(profile: &str, settings: &str) -> Administered {
     let cluster = TestCluster::prepare(1, &["d0"]);
     let secret = cluster.directory.path().join("storage.key");
     let port = hook::start().await;
     let hook = format!("[send_hook]\nurl = \"http://127.0.0.1:{port}/\"\nsecret_file = {secret:?}\n");
-    Box::pin(backend::start_on(
-        cluster,
-        &[backend::APP_PROFILE, &hook, settings].concat(),
-    ))
-    .await
+    Box::pin(backend::start_on(cluster, &[profile, &hook, settings].concat())).await
 }
 
 /// The writer has founded a room with the reader, and is a friend of the third account.
@@ -120,6 +123,20 @@ async fn users_write_only_in_their_rooms_and_to_assigned_friends() {
     ] {
         let problem = backend::api(&it, "PUT", "/accounts/name:writer", profile, 400).await;
         assert_eq!(problem["field"], field);
+    }
+}
+
+#[tim_macros::scenario]
+async fn by_default_no_message_bypasses_the_hook_and_a_room_can_be_renamed() {
+    let it = start_with("[security]\n", "").await;
+    let mut world = world(&it).await;
+    for (setting, target, body) in REFUSED {
+        if *setting == TRANSIENT {
+            let response = world.write(target, body).await;
+            assert!(response.to_string().contains(setting), "{body}: {response}");
+        } else if *setting == UNMODERATED {
+            world.must("writer", target, body).await;
+        }
     }
 }
 
