@@ -3,7 +3,9 @@
 //! to change it.
 
 use crate::tenants::DOMAIN_NUMBERS;
-use crate::{JsonWebTokens, Mailboxes, NodeConfig, Profile, Reach, Registration, Users, Webhooks};
+use crate::{
+    JsonWebTokens, Mailboxes, NodeConfig, Profile, ProfileField, Reach, Registration, Users, Webhooks,
+};
 use std::collections::BTreeSet;
 
 /// A key whose default would delete or expose data that was stored under another value.
@@ -32,8 +34,10 @@ const fn protection(
 
 const EMPTY: &str = "\"\"";
 const UNDELIVERED: &str = "storage.retention.undelivered_seconds";
+const ALL_FIELDS: &str = "[\"name\", \"nickname\", \"birthday\", \"gender\", \"cover\", \"area\", \"photos\", \
+    \"extend\", \"extra\", \"unlisted\", \"status\"]";
 
-static PROTECTIONS: [Protection; 20] = [
+static PROTECTIONS: [Protection; 24] = [
     protection(2, "tenants.enabled", "false", |config| config.tenants.enabled),
     protection(3, "tenants.listed_only", "false", |config| {
         config.tenants.listed_only
@@ -101,6 +105,19 @@ static PROTECTIONS: [Protection; 20] = [
     }),
     protection(21, "accounts.password_login", "true", |config| {
         !config.accounts.password_login
+    }),
+    protection(22, "accounts.allow_encryption", "true", |config| {
+        !config.accounts.allow_encryption
+    }),
+    protection(23, "accounts.allow_unmoderated_content", "true", |config| {
+        !config.accounts.allow_unmoderated_content
+    }),
+    protection(24, "accounts.editable_profile_fields", ALL_FIELDS, |config| {
+        let editable = &config.accounts.editable_profile_fields;
+        !ProfileField::ALL.iter().all(|field| editable.contains(field))
+    }),
+    protection(25, "rooms.private_messages", "true", |config| {
+        !config.rooms.private_messages
     }),
 ];
 
@@ -201,7 +218,7 @@ mod tests {
     #[test]
     fn omitting_a_recorded_key_is_refused_and_writing_its_default_turns_it_off() {
         let values = "true true 'public' 'closed' 'database' 'u' 'i' 'name' 'org' true false false [14] \
-            9 91 181 0 false 'assigned' false";
+            9 91 181 0 false 'assigned' false false false ['cover'] false";
         assert_eq!(values.split(' ').count(), PROTECTIONS.len());
         for ((Protection { key, off, .. }, on), number) in PROTECTIONS.iter().zip(values.split(' ')).zip(2..)
         {
