@@ -22,7 +22,8 @@ use tim_store::{AccountPosition, job};
 use tim_wire::ErrorCode;
 use tokio::time::Instant;
 
-const INTERVAL: Duration = Duration::from_secs(30);
+/// Each run counts against the limit on an idle node's statements.
+const INTERVAL: Duration = Duration::from_mins(2);
 /// A restore or a rewind can bring earlier rooms back.
 const COUNT_INTERVAL: Duration = Duration::from_hours(24);
 const COUNT_PAUSE: Duration = Duration::from_millis(2);

@@ -11,8 +11,10 @@ use std::time::Duration;
 use tim_core::conversation::EntryKind::{self, RoomEdit, RoomMessage, RoomReaction};
 use tim_wire::structs::business;
 
-/// Longer than the time to settle and the job's interval together.
+/// Longer than the time to settle, and than the delay of the job's first run.
 const ERASURE_DELAY: Duration = Duration::from_secs(130);
+/// The longest pause between two runs.
+const PAUSE_MAX: Duration = Duration::from_mins(3);
 
 /// Counts the rows with the content of rooms.
 fn content_rows(cluster: &TestCluster) -> usize {
@@ -86,7 +88,7 @@ async fn earlier_room_is_counted_and_erased_only_on_request() {
         let step = it.must("POST", "/deleted-rooms/erasure", Value::Null).await;
         assert_eq!(step, json!({"begun": begun}));
     }
-    it.cluster.advance(ERASURE_DELAY).await;
+    it.cluster.advance(PAUSE_MAX).await;
     it.cluster
         .until(0, "/status", "no advice", |_, body| !body.contains("TIM-N275"))
         .await;
