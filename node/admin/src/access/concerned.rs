@@ -1,6 +1,7 @@
 //! The subjects of an admin call, for the audit log. They are hashed to keep names out of the log, and an
 //! account or room has the same hash in every line.
 
+use crate::operations::rooms::About;
 use tim_core::id::{AccountId, RoomId, SessionId, VirtualRoomId};
 use tim_core::placement::hash;
 use tim_core::tenant::Tenant;
@@ -21,6 +22,15 @@ pub(crate) struct Concerned {
 }
 
 impl Concerned {
+    /// Returns the subjects of a room operation.
+    pub(crate) fn in_room(actor: &AccountId, about: &About) -> Self {
+        let concerned = Self::from(actor).room(&about.room);
+        match &about.other {
+            Some(other) => concerned.account(other),
+            None => concerned,
+        }
+    }
+
     /// Adds an account. Both forms of an address get the hash of its ID.
     pub(crate) fn account(mut self, account: &str) -> Self {
         let account = tim_address::to_account(account).unwrap_or(account.into());

@@ -420,7 +420,7 @@ pub(super) async fn in_room(
     about: About,
 ) -> Result<StatusCode, Problem> {
     caller.check_notice_text(about.text.as_deref())?;
-    let concerned = about.concerned(&actor);
+    let concerned = Concerned::in_room(&actor.account, &about);
     let work = rooms::room(Arc::clone(&caller.service), actor, action, about);
     caller.change(operation, concerned, work).await?;
     Ok(StatusCode::NO_CONTENT)

@@ -1,7 +1,6 @@
 //! Roster, room and history operations on behalf of an account.
 
 use super::{account, connection_free_stream, virtual_room_of};
-use crate::access::Concerned;
 use crate::problem::Problem;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -68,17 +67,6 @@ pub(crate) struct About {
     pub(crate) other: Option<String>,
     /// Text for the notice.
     pub(crate) text: Option<String>,
-}
-
-impl About {
-    /// Returns the subjects for the audit log.
-    pub(crate) fn concerned(&self, actor: &Principal) -> Concerned {
-        let concerned = Concerned::from(&actor.account).room(&self.room);
-        match &self.other {
-            Some(other) => concerned.account(other),
-            None => concerned,
-        }
-    }
 }
 
 /// Changes a membership.

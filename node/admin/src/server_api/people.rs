@@ -266,7 +266,7 @@ async fn with_room(
         },
         text: given.msg,
     };
-    let concerned = about.concerned(&actor);
+    let concerned = Concerned::in_room(&actor.account, &about);
     let work = rooms::room(Arc::clone(&caller.service), actor, action, about);
     let room = caller.change(operation, concerned, work).await?;
     Ok(Ack::named(room.as_str()))

@@ -121,7 +121,7 @@ async fn try_with_room(call: Call, (operation, action): What<RoomOperation>) -> 
         },
         text: call.input.optional_text("msg")?,
     };
-    let concerned = about.concerned(&actor);
+    let concerned = Concerned::in_room(&actor.account, &about);
     let work = rooms::room(Arc::clone(&call.caller.service), actor, action, about);
     let room = call.caller.change(operation, concerned, work).await?;
     Ok(Ack::named(room.as_str()))
