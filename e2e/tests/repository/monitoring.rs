@@ -122,9 +122,11 @@ fn message_alert_counts_every_server_error() {
     let of_logins = [
         "issuer_keys_unreadable",
         "login_callback_fails",
+        "node_starting",
         "sign_on_provider_fails",
     ];
     let not_faults = [
+        "access_being_withdrawn",
         "address_moving",
         "address_unavailable",
         "guest_unconfirmed",

@@ -28,6 +28,7 @@ impl Error {
             Self::Unavailable(cause, _) => ![
                 storage::REWOUND.code,
                 node::DRAINING.code,
+                protocol::ACCESS_BEING_WITHDRAWN.code,
                 protocol::ADDRESS_MOVING.code,
                 protocol::ADDRESS_UNAVAILABLE.code,
                 protocol::GUEST_UNCONFIRMED.code,
@@ -93,7 +94,8 @@ mod tests {
                 "address_moving",
                 "address_unavailable",
                 "usage_being_counted",
-                "guest_unconfirmed"
+                "guest_unconfirmed",
+                "access_being_withdrawn"
             ]
         );
         assert!(Error::Rule(Refusal::DiskFull).is_server_error());
