@@ -8,7 +8,8 @@ use crate::error_codes::{Source, capitalised_words, has_word, sources};
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Keys that reach the node through a method of their section, as (type, field, method).
-const READ_THROUGH_METHODS: [(&str, &str, &str); 11] = [
+const READ_THROUGH_METHODS: [(&str, &str, &str); 12] = [
+    ("Accounts", "local_registration", "trusts_local_clients"),
     ("ChatPage", "accent_color", "accents"),
     ("ChatPage", "dark_accent_color", "accents"),
     ("S3", "endpoint", "endpoint_url"),

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use tim_wire::TimAuth;
 
 /// The `POST` operations that only read, or whose repeat creates nothing anyway.
-const REPEATABLE: &str = "acknowledgeRewind announceSwitchover eraseRecentMessages eraseTenant importAccounts importFile \
-    importLookup importRecords inferDomains joinByLink linkIdentity listConversations rebalance searchMessages \
-    sendAsConnection sendUpload";
+const REPEATABLE: &str = "acknowledgeRewind announceSwitchover eraseDeletedRooms eraseRecentMessages eraseTenant \
+    importAccounts importFile importLookup importRecords inferDomains joinByLink linkIdentity listConversations \
+    rebalance searchMessages sendAsConnection sendUpload";
 
 async fn post(
     it: &Administered,

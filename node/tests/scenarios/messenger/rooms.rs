@@ -55,6 +55,8 @@ async fn invitations_are_limited_and_links_expire_and_both_survive_a_restart() {
         format!("{refused:?}").contains("open_invitations_max"),
         "{refused:?}"
     );
+    // The error is sent twice, as in upstream tim.
+    assert_eq!(inviter.error_code(Command::Business).await, 4111);
     inviter.performs(CANCEL_ROOM, &ended, None).await;
     for _ in 0..2 {
         inviter.accepted(Command::Business, &invite).await;

@@ -10,11 +10,11 @@ use std::fmt::Debug;
 use std::ops::Range;
 
 pub(crate) const CLUSTER_SEEDS: &[u64] = &[
-    1952, 1641, 55, 545, 314, 1086, 1672, 1847, 962, 1975, 871, 1925, 1711, 1993, 1967, 1964,
+    1952, 1641, 55, 335, 1899, 1901, 1928, 1724, 1825, 1808, 1821, 1687, 474, 1925, 1839, 1259, 1937, 1625,
 ];
 pub(crate) const ASSIGNED_SEEDS: &[u64] = &[1_001_381, 1_001_847, 1_001_731, 1_001_963];
-pub(crate) const LINKED_SEEDS: &[u64] = &[1889, 637];
-pub(crate) const CUT_SEEDS: &[u64] = &[1105, 1909, 1717, 1857, 1613];
+pub(crate) const LINKED_SEEDS: &[u64] = &[1889, 1557, 1997];
+pub(crate) const CUT_SEEDS: &[u64] = &[1749, 1557, 1857, 365];
 
 /// A word of an action, and whether the action is allowed.
 type Case = (String, bool);

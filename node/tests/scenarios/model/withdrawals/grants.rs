@@ -160,7 +160,8 @@ impl Owner<'_> {
     /// Uses a grant on a node. Panics if it fails in a way that a retry could overcome.
     #[tim_macros::boxed]
     pub(super) async fn works(&self, held: &mut Held, node: usize) -> bool {
-        let (it, account) = (self.it, &self.account);
+        let it = self.it;
+        let account = &self.account;
         let port = it.cluster.port(node);
         let outcome = match held {
             Held::Session(session) => {
