@@ -22,6 +22,8 @@ use tokio::time::Instant;
 
 /// How far the issuer's clock may be behind before it dates a new token into the revoked second.
 const SKEW_MS: i64 = 250;
+/// A refusal becomes final this long before the withdrawal's response, because the nodes' clocks differ.
+const NODE_SKEW_MS: i64 = 50;
 /// The level from which a withdrawal records that it revokes the tokens without a time.
 const UNDATED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// How long after the last token without a time the status reports it.
@@ -164,7 +166,7 @@ impl JwtRevocation {
         }
         let reason = authenticated.map_or(UNDATED, |_| OLDER);
         refused(reason);
-        Ok(if clock::wall_ms() < settled_ms(withdrawn_ms) {
+        Ok(if clock::wall_ms() < settled_ms(withdrawn_ms) - NODE_SKEW_MS {
             Standing::Withdrawing
         } else {
             Standing::Revoked(reason)
