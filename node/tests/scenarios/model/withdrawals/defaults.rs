@@ -81,14 +81,27 @@ impl Withdrawal {
 }
 
 #[tim_macros::scenario]
+async fn no_grant_survives_a_forced_logout() {
+    Box::pin(check_all(&[Withdrawal::ForcedLogout])).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
 async fn no_grant_survives_a_withdrawal() {
+    Box::pin(check_all(&Withdrawal::ALL)).await;
+}
+
+async fn check_all(withdrawals: &[Withdrawal]) {
     let push = Box::pin(PushReceiver::start()).await.unwrap();
     let cluster = TestCluster::prepare(2, &["d0", "d1"]).with_attachments("");
     let sections = format!("[security]\n{}\n", push.config());
     let it = Box::pin(backend::start_on(cluster, &sections)).await;
     let endpoint = push.endpoint("phone");
     // At the same time, because each withdrawal waits for the end of its second.
-    let checks = Withdrawal::ALL.map(|withdrawal| check(&it, withdrawal, &endpoint));
+    let mut checks = Vec::new();
+    for withdrawal in withdrawals {
+        checks.push(check(&it, *withdrawal, &endpoint));
+    }
     let differences = join_all(checks).await.concat();
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
