@@ -66,8 +66,8 @@ pub fn list() -> Vec<Task> {
         )
         .after(may_change_data)
         .runs(|service| unconfirmed::follow(&service.accounts)),
-        Task::periodic("undecided settings", "Reports new defaults of the profile app")
-            .only_if(|service| !service.runtime.config.undecided_app_keys().is_empty())
+        Task::periodic("undecided settings", "Reports new defaults after an upgrade")
+            .only_if(|service| crate::access::undecided::advice(&service.runtime.config).is_some())
             .after(may_change_data)
             .runs(|service| crate::access::undecided::follow(&service.runtime)),
         Task::periodic("storage ceiling", "Measures the size of files and mailboxes")

@@ -1,8 +1,9 @@
-//! Reports the new defaults of the profile `app` in a cluster that may have users from an older release.
+//! Reports the new defaults that need a decision in a cluster that may have users from an older release.
 
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_catalogue::node::APP_PROFILE_UNDECIDED;
+use tim_catalogue::node::{APP_PROFILE_UNDECIDED, EARLIER_ACCESS_UNREVIEWED};
+use tim_config::{Admission, NodeConfig};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::periodic::Periodic;
 
@@ -10,6 +11,26 @@ use tim_node_runtime::periodic::Periodic;
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// Only a database that was unreachable can change the result.
 const PAUSE: Duration = Duration::from_secs(3_600);
+
+/// Returns the advice that an older cluster gets for this configuration.
+pub(crate) fn advice(config: &NodeConfig) -> Option<Report> {
+    let keys = config.undecided_app_keys().join(", ");
+    if !keys.is_empty() {
+        let observed = format!("the profile app now refuses what these unset keys allow: {keys}");
+        return Some(Report::new(&APP_PROFILE_UNDECIDED, observed));
+    }
+    let accounts = match config.admission("") {
+        Admission::Issuer | Admission::External => "",
+        Admission::ClosedByDefault(_) => {
+            "registration was open and is now closed, so earlier accounts may be anyone's; "
+        }
+        _ => "registration was open and now needs a code, so earlier accounts may be anyone's; ",
+    };
+    let observed = format!("{accounts}earlier rooms of the admin API are open unless created as private");
+    config
+        .has_default_registration()
+        .then(|| Report::new(&EARLIER_ACCESS_UNREVIEWED, observed))
+}
 
 #[crate::boxed]
 pub(crate) async fn follow(runtime: &Runtime) {
@@ -25,12 +46,10 @@ async fn check(runtime: &Runtime, task: &mut Periodic<'_>) -> Result<(), Report>
     };
     task.set_interval(PAUSE);
     let decisions = &runtime.health.decisions;
-    if is_new {
-        decisions.clear(&APP_PROFILE_UNDECIDED);
-    } else {
-        let keys = runtime.config.undecided_app_keys().join(", ");
-        let observed = format!("the profile app now refuses what these unset keys allow: {keys}");
-        decisions.raise(Report::new(&APP_PROFILE_UNDECIDED, observed));
+    match advice(&runtime.config) {
+        Some(report) if is_new => decisions.clear(report.cause()),
+        Some(report) => decisions.raise(report),
+        None => {}
     }
     Ok(())
 }

@@ -814,6 +814,16 @@ causes! {
         severity: Stays,
     }
 
+    EARLIER_ACCESS_UNREVIEWED = "TIM-N267" {
+        name: "earlier_access_unreviewed",
+        reason: "EarlierAccessUnreviewed",
+        what: "Accounts and rooms may date from the open defaults of release 0.8.0.",
+        why: "The cluster was upgraded or restored, has the default profile, and does not set accounts.registration.",
+        meaning: "This is advice, and does not affect health. Whoever has registered earlier keeps the account, receives what a backend sends to its name, and can join and read every open room.",
+        remedy: "review GET /api/v1/accounts, and block or adopt unknown accounts; review GET /api/v1/rooms, and make open rooms private with PATCH /api/v1/rooms/ROOM; then set accounts.registration to invitation, closed or open, which ends this advice",
+        severity: Stays,
+    }
+
     PROVIDER_UNDECIDED = "TIM-N269" {
         name: "provider_undecided",
         reason: "ProviderUndecided",

@@ -51,6 +51,12 @@ impl NodeConfig {
         }
     }
 
+    /// Returns whether the configuration leaves registration to the default, which was `open` in 0.8.0.
+    #[must_use]
+    pub fn has_default_registration(&self) -> bool {
+        self.security.profile == Profile::Standard && !self.stated.contains("accounts.registration")
+    }
+
     /// Returns the unset keys with which the profile `app` refuses what it allowed in 0.8.0.
     #[must_use]
     pub fn undecided_app_keys(&self) -> Vec<&'static str> {

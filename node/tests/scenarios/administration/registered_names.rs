@@ -285,3 +285,15 @@ async fn exported_account_stays_self_registered() {
     let repeated = copy.must("POST", "/import", record.unwrap().clone()).await;
     assert_eq!(repeated["outcomes"][0], "refused", "{repeated}");
 }
+
+#[tim_macros::scenario]
+async fn older_cluster_asks_for_a_review_until_registration_is_stated() {
+    const HOLD: &str = "[upgrade]\nhold_feature_level = 7\n";
+    let new = Box::pin(Administered::start(1, "[security]\n")).await;
+    let stated = Box::pin(Administered::start(1, &format!("{OPEN}{HOLD}"))).await;
+    let older = Box::pin(Administered::start(1, &format!("[security]\n{HOLD}"))).await;
+    older.cluster.until_text(0, "/status", "TIM-N267").await;
+    for it in [&new, &stated] {
+        assert!(!it.cluster.status(0).await.to_string().contains("TIM-N267"));
+    }
+}
