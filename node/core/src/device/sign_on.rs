@@ -187,8 +187,10 @@ impl SignOns {
     #[must_use]
     pub fn index_keys(&self) -> BTreeSet<Key> {
         let mut keys: BTreeSet<Key> = self.links.keys().chain(&self.subjects).copied().collect();
-        // Many accounts have it.
-        keys.remove(&binding::undated_marker().key());
+        // Many accounts have them.
+        for name in binding::JWT_MARKERS {
+            keys.remove(&binding::jwt_marker(name).key());
+        }
         keys
     }
 

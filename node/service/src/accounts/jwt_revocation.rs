@@ -8,13 +8,15 @@ use super::sign_on::Providers;
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::TOKENS_UNDATED;
+use tim_core::device::DeviceList;
 use tim_core::device::sign_on::SignOns;
 use tim_core::feature::FeatureLevel;
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, DeviceClass};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::SecurityStamp;
@@ -24,7 +26,7 @@ use tokio::time::Instant;
 const SKEW_MS: i64 = 250;
 /// A refusal becomes final this long before the withdrawal's response, because the nodes' clocks differ.
 const NODE_SKEW_MS: i64 = 50;
-/// The level from which a withdrawal records that it revokes the tokens without a time.
+/// The level from which a withdrawal also revokes the tokens without a time, and those that are ahead.
 const UNDATED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// How long after the last token without a time the status reports it.
 const ADVICE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
@@ -149,6 +151,11 @@ impl JwtRevocation {
         if !self.is_revocable(tokens) {
             return Ok(Standing::Valid(None));
         }
+        let authenticated = authenticated_at(tokens, claims);
+        if let Some(seconds) = authenticated {
+            self.record_if_ahead(account, seconds.saturating_mul(1_000))
+                .await?;
+        }
         // One read for both, so that a concurrent withdrawal either refuses the token or revokes its session.
         let read = clock::ordered_now();
         let Some(access) = self.runtime.databases.device_access(account).await? else {
@@ -156,9 +163,8 @@ impl JwtRevocation {
         };
         let sign_ons = &access.devices.sign_ons;
         let withdrawn_ms = sign_ons.not_before_ms;
-        let authenticated = authenticated_at(tokens, claims);
         let is_spared = match authenticated {
-            Some(seconds) => seconds > withdrawn_ms / 1_000,
+            Some(seconds) => seconds > sign_ons.jwt_cut_off_ms() / 1_000,
             None => !self.revokes_undated(tokens, claims, sign_ons),
         };
         if withdrawn_ms == 0 || is_spared {
@@ -173,6 +179,19 @@ impl JwtRevocation {
         })
     }
 
+    /// Records a token's time if it is in the future, so that the next withdrawal covers it.
+    #[crate::boxed]
+    async fn record_if_ahead(&self, account: &AccountId, token_ms: i64) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        if token_ms > clock::wall_ms() && databases.store().features().level() >= UNDATED_LEVEL {
+            let record = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+                list.sign_ons.record_ahead(token_ms);
+            };
+            databases.change_devices(account, &record).await?;
+        }
+        Ok(())
+    }
+
     /// Waits until a new token of the account would be valid, which takes at most a second and [`SKEW_MS`].
     /// Call it before answering a request that has withdrawn access.
     #[crate::boxed]
@@ -181,7 +200,7 @@ impl JwtRevocation {
         if self.applies_to(account).await == Ok(true)
             && let Ok(devices) = self.runtime.databases.device_list(account).await
             && let Ok(left_ms) = u64::try_from(
-                (settled_ms(devices.sign_ons.not_before_ms) - clock::wall_ms()).min(1_000 + SKEW_MS),
+                (settled_ms(devices.sign_ons.jwt_cut_off_ms()) - clock::wall_ms()).min(1_000 + SKEW_MS),
             )
         {
             tokio::time::sleep(Duration::from_millis(left_ms)).await;
@@ -194,6 +213,7 @@ pub(super) fn record_withdrawal(runtime: &Runtime, sign_ons: &mut SignOns, now_m
     sign_ons.require_authentication(now_ms);
     if runtime.databases.store().features().level() >= UNDATED_LEVEL {
         sign_ons.revoke_undated();
+        sign_ons.revoke_ahead();
     }
 }
 

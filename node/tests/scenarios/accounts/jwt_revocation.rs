@@ -97,3 +97,20 @@ async fn token_from_the_second_of_a_withdrawal_gets_a_retryable_error() {
     assert_eq!(refusal, Some(5104));
     assert_eq!(log_in().await.err(), None);
 }
+
+/// Returns a login whose token comes from a clock that is 20 s ahead.
+fn ahead() -> TimAuth {
+    let iat = tim_environment::clock::unix_time().as_secs() + 20;
+    backend::login_with(json!({"sub": "alice", "iat": iat, "exp": iat + 3_600}))
+}
+
+#[tim_macros::scenario]
+async fn withdrawal_revokes_a_used_token_from_a_clock_that_is_ahead() {
+    let it = Box::pin(backend::start(1, "[security]\n")).await;
+    for _ in 0..2 {
+        let token = ahead();
+        assert_eq!(it.cluster.try_login(0, &token).await.err(), None);
+        log_out(&it).await;
+        assert_eq!(it.cluster.try_login(0, &token).await.err(), Some(4115));
+    }
+}

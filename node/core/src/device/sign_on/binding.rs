@@ -93,11 +93,20 @@ impl Identity {
     }
 }
 
-/// A removed binding of nobody, which says that a withdrawal has revoked the JWTs without a time.
-pub(super) fn undated_marker() -> Identity {
+/// Says that a withdrawal has revoked the JWTs without a time.
+const UNDATED: &str = "undated";
+/// Has the latest time of a JWT that was still in the future at its login.
+const AHEAD: &str = "ahead";
+/// Has the time of [`AHEAD`] at the last withdrawal.
+const REVOKED_AHEAD: &str = "revoked-ahead";
+/// The names of the markers about JWTs.
+pub(super) const JWT_MARKERS: [&str; 3] = [UNDATED, AHEAD, REVOKED_AHEAD];
+
+/// A removed binding of nobody, which holds a fact about the account's JWTs. A merge keeps its later time.
+pub(super) fn jwt_marker(name: &str) -> Identity {
     Identity {
         issuer: String::new(),
-        claim: format!("{PREFIX}undated"),
+        claim: format!("{PREFIX}{name}"),
         subject: String::new(),
         domain: String::new(),
     }
@@ -106,18 +115,45 @@ pub(super) fn undated_marker() -> Identity {
 impl SignOns {
     /// Records that the account accepts no more JWTs without a time. It needs feature level 8.
     pub fn revoke_undated(&mut self) {
-        self.mark(undated_marker());
+        self.mark(jwt_marker(UNDATED), 0);
     }
 
     /// Returns whether [`Self::revoke_undated`] was called.
     #[must_use]
     pub fn has_revoked_undated(&self) -> bool {
-        self.was_unlinked(&undated_marker().key())
+        self.was_unlinked(&jwt_marker(UNDATED).key())
     }
 
-    fn mark(&mut self, identity: Identity) {
+    /// Records the time of a JWT that logs in before that time. It needs feature level 8.
+    pub fn record_ahead(&mut self, token_ms: i64) {
+        self.raise_marker(AHEAD, token_ms);
+    }
+
+    /// Raises [`Self::jwt_cut_off_ms`] to the latest time that [`Self::record_ahead`] has recorded.
+    pub fn revoke_ahead(&mut self) {
+        self.raise_marker(REVOKED_AHEAD, self.marker_ms(AHEAD));
+    }
+
+    /// Returns the time up to which the account's JWTs are revoked, in Unix milliseconds, or 0.
+    #[must_use]
+    pub fn jwt_cut_off_ms(&self) -> i64 {
+        self.not_before_ms.max(self.marker_ms(REVOKED_AHEAD))
+    }
+
+    fn marker_ms(&self, name: &str) -> i64 {
+        let marker = self.links.get(&jwt_marker(name).key());
+        marker.map_or(0, |marker| marker.changed_ms)
+    }
+
+    fn raise_marker(&mut self, name: &str, time_ms: i64) {
+        if time_ms > self.marker_ms(name) {
+            self.mark(jwt_marker(name), time_ms);
+        }
+    }
+
+    fn mark(&mut self, identity: Identity, changed_ms: i64) {
         let marker = Link {
-            changed_ms: 0,
+            changed_ms,
             is_removed: true,
             origin: Origin::Derived,
             identity,
@@ -143,7 +179,7 @@ impl SignOns {
             self.unbind(identity, now_ms);
         }
         if was_removed != Some(false) && identity.needs_binding() {
-            self.mark(identity.reset_marker());
+            self.mark(identity.reset_marker(), 0);
         }
         true
     }
