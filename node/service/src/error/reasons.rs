@@ -48,7 +48,7 @@ impl Error {
             Self::RegistrationDisabled => rule(
                 "users_have_an_issuer",
                 "registration is disabled because users come from a JWT issuer (accounts.jwt.issuer)",
-                "log in with a token from the issuer, or ask an administrator to set accounts.jwt.allow_registration",
+                "log in with a token from the issuer, or ask an administrator to set accounts.jwt.allow_registration, and with the profile app also accounts.registration and accounts.password_login",
             ),
             Self::NoLocalAccounts => rule(
                 "no_accounts_here",

@@ -31,7 +31,12 @@ static RULES: &[Rule] = &[
     },
     Rule {
         key: "accounts.jwt.allow_registration",
-        applies: |config| config.jwt_sections().any(|jwt| jwt.allow_registration),
+        applies: |config| {
+            config.jwt_sections().any(|jwt| jwt.allow_registration)
+                && config
+                    .registrations()
+                    .any(|(_, mode)| mode != Registration::Closed)
+        },
         effect: "a client can register the name of an issuer's user before that user's first login",
     },
     Rule {
@@ -262,6 +267,12 @@ mod tests {
         ] {
             assert!(listed(&config(&[open, closing])).is_empty(), "{closing:?}");
         }
+    }
+
+    #[test]
+    fn registration_beside_an_issuer_is_not_listed_while_it_is_closed() {
+        let allowed = ("accounts.jwt.allow_registration", "true");
+        assert!(listed(&config(&[allowed, ("security.profile", "app")])).is_empty());
     }
 
     #[test]
