@@ -25,6 +25,8 @@ const KEYS_MAX: u64 = 100_000;
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 /// How long a network stays known after a right password.
 const KNOWN_LIFETIME: Duration = Duration::from_hours(30 * 24);
+/// How long a new password has its own meter, in milliseconds. The shared one has refilled by then.
+const NEW_PASSWORD_MS: i64 = 3_600_000;
 
 /// A digest of a target and an origin, so that its size is fixed.
 type Key = [u8; 32];
@@ -156,7 +158,7 @@ impl Guesses {
         Ok(meter)
     }
 
-    /// Counts an attempt on the meter of a known network or, failing that, of a known device.
+    /// Counts an attempt on the meter of a known network or, failing that, of a known device or a new password.
     async fn take_known(
         &self,
         target: &Target<'_>,
@@ -168,6 +170,22 @@ impl Guesses {
         {
             return Some(meter);
         }
+        if let Some(meter) = self.take_of_device(target, rate).await {
+            return Some(meter);
+        }
+        let Target::Account(id, _) = target else {
+            return None;
+        };
+        // The stored account says so, so a reset lifts the limit on every node.
+        let account = self.runtime.databases.find_account(id).await.ok()??;
+        if account.revoked_ms < clock::wall_ms() - NEW_PASSWORD_MS {
+            return None;
+        }
+        let origin = format!("password {}", account.password_hash);
+        self.take(target.key(&origin), rate).ok()
+    }
+
+    async fn take_of_device(&self, target: &Target<'_>, rate: &Rate) -> Option<Arc<Mutex<Meter>>> {
         let (account, device) = target.device()?;
         let devices = self.runtime.databases.device_list(&account).await.ok()?;
         devices.class_of(device)?;

@@ -86,7 +86,7 @@ async fn guesses_are_limited_per_account_and_lock_out_no_known_device() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.listeners = "trusted_proxies = [\"127.0.0.1\"]\n".to_owned();
     let it = Administered::start_on(cluster, DEFAULTS).await;
-    it.register("alice").await;
+    let alice = it.register("alice").await;
     let _phone = Raw::messenger(it.cluster.port(0), "alice", Some("phone"), Encoding::Thrift).await;
     let right = auth("alice", "secret");
     for _ in 0..40 {
@@ -119,6 +119,13 @@ async fn guesses_are_limited_per_account_and_lock_out_no_known_device() {
     assert_eq!(try_password(&it, 33, &phone).await, "");
     it.cluster.advance(Duration::from_mins(2)).await;
     assert_eq!(try_password(&it, 34, &right).await, "");
+
+    try_password(&it, 35, &auth("alice", "guess")).await;
+    assert!(is_limited(try_password(&it, 36, &right).await));
+    let reset = json!({"password": "a new password"});
+    it.must("PUT", &format!("/accounts/{alice}/password"), reset)
+        .await;
+    assert_eq!(try_password(&it, 36, &auth("alice", "a new password")).await, "");
 }
 
 #[tim_macros::scenario]
