@@ -117,6 +117,9 @@ pub struct Account {
     /// needs feature level 8.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub self_registered: bool,
+    /// The time up to which its JWTs and its authentications at a provider are revoked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tokens_revoked_at: Option<Time>,
 }
 
 /// A user of an OpenID Connect provider.
@@ -151,6 +154,7 @@ impl Account {
             identities: Vec::new(),
             declared_name: None,
             self_registered: false,
+            tokens_revoked_at: None,
         }
     }
 }

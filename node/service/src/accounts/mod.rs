@@ -27,7 +27,7 @@ pub(crate) mod rekey;
 pub mod replication;
 mod requester;
 pub(crate) mod shown_profile;
-mod stamps;
+pub(crate) mod stamps;
 mod users;
 
 // Layer 2: proofs of identity.

@@ -34,6 +34,23 @@ pub(super) async fn require_authentication(runtime: &Runtime, account: &AccountI
     Ok(())
 }
 
+/// Stores the time of a withdrawal in another cluster, even if this one has no issuer yet.
+#[crate::boxed]
+pub(crate) async fn store_withdrawal(
+    runtime: &Runtime,
+    account: &AccountId,
+    time_ms: i64,
+) -> Result<(), Report> {
+    let require = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
+        // A repeated import must not revoke the tokens that have logged in since.
+        if time_ms > list.sign_ons.not_before_ms {
+            record_withdrawal(runtime, &mut list.sign_ons, time_ms);
+        }
+    };
+    runtime.databases.change_devices(account, &require).await?;
+    Ok(())
+}
+
 /// Revokes everything granted to an account so far, without notifying other nodes.
 pub(super) async fn raise_stamp(runtime: &Runtime, account: &AccountId) -> Result<(), Report> {
     require_authentication(runtime, account).await?;

@@ -94,6 +94,10 @@ pub(super) fn account(ids: &IdScheme, listed: &ListedAccount, sign_ons: &SignOns
         identities: identities.collect(),
         declared_name: declared_name(&account.profile),
         self_registered: account.provenance == Provenance::Registration,
+        // Only a withdrawal at level 8 has that marker, so an older account's record still opens in 0.8.0.
+        tokens_revoked_at: sign_ons
+            .has_revoked_undated()
+            .then(|| Time(sign_ons.jwt_cut_off_ms().saturating_mul(1_000_000))),
     }))
 }
 

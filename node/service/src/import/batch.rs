@@ -8,6 +8,7 @@ use super::messages::{self, binaries, past};
 use super::resolver::{References, Resolver, Stop};
 use crate::accounts::blocks::{self, BlockError};
 use crate::accounts::bulk::Wanted;
+use crate::accounts::stamps;
 use crate::error::Error;
 use crate::names::NAME_BYTES_MAX;
 use crate::tenants::limits::require_listed;
@@ -81,6 +82,8 @@ pub(super) struct Batch<'a> {
     new_blocks: Vec<Block>,
     changed_blocks: Vec<Block>,
     identities: Vec<(AccountId, Identity)>,
+    /// The times up to which accounts' JWTs are revoked, in Unix milliseconds.
+    withdrawals: Vec<(AccountId, i64)>,
     changed_accounts: Vec<(AccountId, Wanted)>,
     groups: BTreeMap<ConversationId, Group>,
     result: BatchResult,
@@ -115,6 +118,7 @@ impl<'a> Batch<'a> {
             new_blocks: Vec::new(),
             changed_blocks: Vec::new(),
             identities: Vec::new(),
+            withdrawals: Vec::new(),
             changed_accounts: Vec::new(),
             groups: BTreeMap::new(),
             result: BatchResult {
@@ -498,6 +502,9 @@ impl<'a> Batch<'a> {
                     .records
                     .record_missing_domain(id, domain)
                     .await?;
+            }
+            for (id, time_ms) in &self.withdrawals {
+                stamps::store_withdrawal(runtime, id, *time_ms).await?;
             }
             for (id, identity) in &self.identities {
                 self.importer.accounts.links.import_identity(id, identity).await?;

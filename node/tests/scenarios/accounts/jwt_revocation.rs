@@ -114,3 +114,23 @@ async fn withdrawal_revokes_a_used_token_from_a_clock_that_is_ahead() {
         assert_eq!(it.cluster.try_login(0, &token).await.err(), Some(4115));
     }
 }
+
+#[tim_macros::scenario]
+async fn exported_account_keeps_its_tokens_revoked() {
+    const DERIVED: &str = "[security]\n[accounts]\nids = \"derived\"\n";
+    let it = Box::pin(backend::start(1, DERIVED)).await;
+    let token = backend::login("alice", 3_600);
+    assert_eq!(it.cluster.try_login(0, &token).await.err(), None);
+    log_out(&it).await;
+    eventually("the export has it", async || {
+        json!(it.export_tenant("").await)
+            .to_string()
+            .contains("tokensRevokedAt")
+    })
+    .await;
+    let copy = Box::pin(backend::start(1, DERIVED)).await;
+    copy.import_all(&it.export_tenant("").await).await;
+    assert_eq!(copy.cluster.try_login(0, &token).await.err(), Some(4115));
+    let fresh = backend::login("alice", 60);
+    assert_eq!(copy.cluster.try_login(0, &fresh).await.err(), None);
+}

@@ -3,6 +3,7 @@
 use super::{Batch, created_ns};
 use crate::accounts::bulk::{self, DEACTIVATED_UNTIL_MS, Wanted};
 use crate::accounts::{LoginName, records};
+use crate::import::messages::past;
 use crate::import::resolver::{Known, Stop, refuse_self_registered};
 use crate::names::NAME_BYTES_MAX;
 use crate::tenants::limits::require_listed;
@@ -78,6 +79,19 @@ impl Batch<'_> {
         })
     }
 
+    /// Queues a record's identities, and the revocation of its tokens.
+    fn note_logins(&mut self, account: &AccountId, record: &Account, domain: &str) -> Result<(), Stop> {
+        let identities = bulk::identities(record, domain)?;
+        if let Some(time) = record.tokens_revoked_at {
+            let time_ms = past("tokensRevokedAt", time)? / 1_000_000;
+            self.withdrawals.push((account.clone(), time_ms));
+        }
+        for identity in identities {
+            self.identities.push((account.clone(), identity));
+        }
+        Ok(())
+    }
+
     async fn live_account(&mut self, index: usize, record: Account, placed: Placed) -> Result<(), Stop> {
         let Placed {
             name,
@@ -116,9 +130,7 @@ impl Batch<'_> {
                 return Err(reason.to_owned().into());
             }
         }
-        for identity in bulk::identities(&record, domain.unwrap_or_default())? {
-            self.identities.push((name.id.clone(), identity));
-        }
+        self.note_logins(&name.id, &record, domain.unwrap_or_default())?;
         let block = self.wanted_block(&name.id, &record);
         let (account, outcome) = match existing {
             None => {
