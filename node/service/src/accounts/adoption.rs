@@ -1,5 +1,7 @@
 //! Hands a self-registered account to the backend, at its explicit request.
 
+mod traces;
+
 use super::{Accounts, stamps};
 use crate::error::Error;
 use crate::withdrawal;
@@ -14,7 +16,7 @@ use tim_wire::ErrorCode;
 /// How a declaration takes over an account that someone else may have created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Adoption {
-    /// Its creator loses every way to log in.
+    /// Its creator loses every way to log in, and its settings are removed.
     RevokeAccess,
     /// The backend has verified that its creator is the backend's user.
     KeepAccess,
@@ -32,7 +34,9 @@ pub(super) fn is_adoptable(account: &Account) -> bool {
 impl Accounts {
     /// Adopts an account. The write that marks it also removes its password, so a repeat changes nothing.
     #[crate::boxed]
-    pub(super) async fn adopt(&self, id: &AccountId, adoption: Adoption) -> Result<(), Error> {
+    pub(super) async fn adopt(&self, found: &Account, adoption: Adoption) -> Result<(), Error> {
+        let id = &found.id;
+        let is_registered = found.provenance == Provenance::Registration;
         let databases = &self.runtime.databases;
         if databases.store().features().level() < Provenance::LEVEL {
             let detail = "adoption needs feature level 8";
@@ -51,6 +55,7 @@ impl Accounts {
             // Before the mark, so that a repeat after a failure does not skip them.
             self.links.unlink_where(id, &is_own).await?;
             withdrawal::withdraw_all_by(&self.runtime, id).await?;
+            traces::remove(self, id, is_registered).await?;
         }
         let adopt = |account: &mut Account| {
             if !is_adoptable(account) {
@@ -69,8 +74,9 @@ impl Accounts {
             .await?;
         if revokes {
             self.endings.log_out(id, None).await;
-            // A session may have added one before it ended.
+            // A session may have added more before it ended.
             self.links.unlink_where(id, &is_own).await?;
+            traces::remove(self, id, is_registered).await?;
             self.jwt_logins.revocation.settle(id).await;
         }
         self.unconfirmed_changed.notify_one();

@@ -135,11 +135,13 @@ impl Accounts {
         }
         let adoption = adoption.filter(|_| is_adoptable(&account));
         match adoption {
-            Some(adoption) => self.adopt(id, adoption).await?,
+            Some(adoption) => self.adopt(&account, adoption).await?,
             None => refuse_self_registered(&account, "account")?,
         }
         let after = profile::update(&account.profile, &wanted.profile, None);
-        if after.is_some_and(|after| !profile::differ(&account.profile, &after)) {
+        // That adoption has cleared the profile.
+        let is_kept = adoption != Some(Adoption::RevokeAccess);
+        if is_kept && after.is_some_and(|after| !profile::differ(&account.profile, &after)) {
             let change = adoption.map_or(Change::Unchanged, |_| Change::Updated);
             return Ok((id.clone(), change));
         }

@@ -5,6 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::backend::{self, api};
 use crate::support::datacenters::{Deployment, EAST, WEST};
+use crate::support::messenger::messenger_auth;
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, eventually, http};
 use serde_json::{Value, json};
@@ -296,4 +297,48 @@ async fn older_cluster_asks_for_a_review_until_registration_is_stated() {
     for it in [&new, &stated] {
         assert!(!it.cluster.status(0).await.to_string().contains("TIM-N267"));
     }
+}
+
+#[tim_macros::scenario]
+async fn adoption_removes_what_the_other_party_has_set() {
+    let it = Box::pin(Administered::start(1, OPEN)).await;
+    let carol = register(&it, "carol").await;
+    let dave = register(&it, "dave").await;
+    api(&it, "PUT", "/accounts/name:shop", json!({}), 201).await;
+    let phone = TimAuth {
+        extend: messenger_auth("carol", Some("phone")).extend,
+        ..login("carol")
+    };
+    let _session = it.cluster.try_login(0, &phone).await.unwrap();
+    let own = format!("/accounts/{carol}");
+    let profile = json!({"nickname": "Carol", "extend": {"role": "agent"}});
+    it.must("PATCH", &format!("{own}/profile"), profile).await;
+    for path in [
+        format!("{own}/blocked-accounts/name:shop"),
+        format!("{own}/roster/{dave}"),
+        format!("/accounts/{dave}/roster/{carol}"),
+    ] {
+        it.must("PUT", &path, NULL).await;
+    }
+    let traces = [
+        ("profile", "agent"),
+        ("devices", "phone"),
+        ("roster", dave.as_str()),
+    ];
+    let has = async |what: &str, text: &str| {
+        let (_, found) = it.get(0, &format!("{own}/{what}")).await;
+        found.to_string().contains(text)
+    };
+    for (what, text) in traces {
+        assert!(has(what, text).await, "{what}");
+    }
+
+    let declared = json!({"nickname": "Carol"});
+    api(&it, "PUT", "/accounts/name:carol?adopt=true", declared, 200).await;
+    for (what, text) in traces {
+        assert!(!has(what, text).await, "{what}");
+    }
+    assert!(has("profile", "Carol").await);
+    let message = json!({"id": 1, "peer": "name:carol", "text": "shipped"});
+    api(&it, "POST", "/accounts/name:shop/messages", message, 201).await;
 }
