@@ -849,7 +849,7 @@ causes! {
         reason: "TokensUndated",
         what: "Users log in with JSON Web Tokens that have no valid iat.",
         why: "The issuer omits the claim, or sets a time in the future. A new cluster refuses such tokens. This one accepts them, because it may have users from an older release.",
-        meaning: "After an account's first forced logout, ban, new password or device removal at feature level 8, none of these tokens logs in to it. The advice stays for a day after the last such token.",
+        meaning: "After an account's first forced logout, ban, new password or device removal at feature level 8, none of these tokens logs in to it. The advice stays for a day after the last such token, or until the node restarts.",
         remedy: "make the issuer set iat to the current Unix time in seconds",
         severity: Stays,
     }
