@@ -158,7 +158,7 @@ impl Guesses {
         Ok(meter)
     }
 
-    /// Counts an attempt on the meter of a known network or, failing that, of a known device or a new password.
+    /// Counts an attempt on the meter of a known network, or else of a known device or a new password.
     async fn take_known(
         &self,
         target: &Target<'_>,
