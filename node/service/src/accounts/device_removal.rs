@@ -2,7 +2,7 @@
 
 use super::Accounts;
 use super::device_lists::{Ownership, log_out_removed};
-use super::jwt_revocation::record_withdrawal;
+use super::stamps::record_withdrawal;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_core::device::DeviceList;

@@ -5,6 +5,7 @@
 
 use super::jwt::{Claims, Issuers, Tokens, claim_time, refused};
 use super::sign_on::Providers;
+use super::stamps::UNDATED_LEVEL;
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
 use parking_lot::Mutex;
@@ -15,7 +16,6 @@ use tim_catalogue::Report;
 use tim_catalogue::node::TOKENS_UNDATED;
 use tim_core::device::DeviceList;
 use tim_core::device::sign_on::SignOns;
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{Runtime, clock};
@@ -26,8 +26,6 @@ use tokio::time::Instant;
 const SKEW_MS: i64 = 250;
 /// A refusal becomes final this long before the withdrawal's response, because the nodes' clocks differ.
 const NODE_SKEW_MS: i64 = 50;
-/// The level from which a withdrawal also revokes the tokens without a time, and those that are ahead.
-const UNDATED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// How long after the last token without a time the status reports it.
 const ADVICE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
@@ -205,15 +203,6 @@ impl JwtRevocation {
         {
             tokio::time::sleep(Duration::from_millis(left_ms)).await;
         }
-    }
-}
-
-/// Records a withdrawal, which makes the account's earlier authentications at a provider or issuer worthless.
-pub(super) fn record_withdrawal(runtime: &Runtime, sign_ons: &mut SignOns, now_ms: i64) {
-    sign_ons.require_authentication(now_ms);
-    if runtime.databases.store().features().level() >= UNDATED_LEVEL {
-        sign_ons.revoke_undated();
-        sign_ons.revoke_ahead();
     }
 }
 

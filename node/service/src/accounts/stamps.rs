@@ -1,13 +1,17 @@
 //! An account's security stamp, whose rise revokes everything that was granted under a lower one.
 
-use super::jwt_revocation::record_withdrawal;
 use crate::error::Error;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
 use tim_core::device::DeviceList;
+use tim_core::device::sign_on::SignOns;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, DeviceClass};
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Account, SecurityStamp};
+
+/// The level from which a withdrawal also revokes the tokens without a time, and those that are ahead.
+pub(super) const UNDATED_LEVEL: FeatureLevel = FeatureLevel(8);
 
 /// Returns an account's stamp, or `None` if the account does not exist.
 pub(super) async fn current_stamp(
@@ -19,6 +23,15 @@ pub(super) async fn current_stamp(
         .security_stamps(std::slice::from_ref(account))
         .await;
     Ok(stamps?.pop().flatten())
+}
+
+/// Records a withdrawal, which makes the account's earlier authentications at a provider or issuer worthless.
+pub(super) fn record_withdrawal(runtime: &Runtime, sign_ons: &mut SignOns, now_ms: i64) {
+    sign_ons.require_authentication(now_ms);
+    if runtime.databases.store().features().level() >= UNDATED_LEVEL {
+        sign_ons.revoke_undated();
+        sign_ons.revoke_ahead();
+    }
 }
 
 /// Makes an account's earlier authentications at a provider or issuer worthless. It precedes the rise of the
