@@ -1412,7 +1412,7 @@ spec:
                           description: |-
                             IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or
                             LoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,
-                            so a change triggers a rolling restart.
+                            so a change triggers a rolling restart. They need `listeners.forwarded_header` in `config.inline`.
                           items:
                             maxLength: 64
                             pattern: ^[0-9a-fA-F.:]+(/[0-9]{1,3})?$

@@ -408,7 +408,7 @@ spec:
                           type: array
                         nodePort: {description: "Port on every Kubernetes node. If unset, Kubernetes allocates one.", maximum: 65535.0, minimum: 1.0, type: integer}
                         tlsProxy:
-                          description: "IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or\nLoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,\nso a change triggers a rolling restart."
+                          description: "IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or\nLoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,\nso a change triggers a rolling restart. They need `listeners.forwarded_header` in `config.inline`."
                           items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
                           maxItems: 16
                           type: array

@@ -8,7 +8,6 @@ use crate::withdrawal;
 use tim_catalogue::administration::ADOPTION_UNAVAILABLE;
 use tim_core::border::account::{CredentialChange, Provenance};
 use tim_core::device::sign_on::{Link, Origin};
-use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
 use tim_wire::ErrorCode;
