@@ -46,7 +46,7 @@ const test = base.extend<{ tab: Tab; start: typeof startExample }>({
     const tab = new Tab(page, new URL("/", url.replace("ws", "http")).href);
     await tab.record();
     await tab.goto(LOGIN);
-    await register(tab, `user${randomBytes(4).toString("hex")}`);
+    await register(tab, `user${randomBytes(4).toString("hex")}`, "a long secret");
     await press(tab, "Account and settings");
     await pick(tab, "Set up encryption");
     await page.getByLabel("I have saved it").check();

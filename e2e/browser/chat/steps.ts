@@ -13,16 +13,16 @@ async function hasStarted(tab: Tab): Promise<void> {
   await expect(tab.at("body:has(#my-address:not(:empty)) #conversations")).toContainText("Notes to self");
 }
 
-async function authenticate(tab: Tab, name: string, button: string): Promise<void> {
+async function authenticate(tab: Tab, name: string, button: string, password = "secret"): Promise<void> {
   await tab.at("#name").fill(name);
-  await tab.at("#password").fill("secret");
+  await tab.at("#password").fill(password);
   await tab.click("#login button", button);
   await tab.shows("#conversations", "Notes to self");
   await hasStarted(tab);
 }
 
 export const logIn = (tab: Tab, name: string) => authenticate(tab, name, "Log in");
-export const register = (tab: Tab, name: string) => authenticate(tab, name, "Register");
+export const register = (tab: Tab, name: string, password?: string) => authenticate(tab, name, "Register", password);
 export const addressOf = (tab: Tab) => tab.text("#my-address");
 
 /** Presses the button with exactly this accessible name. */
