@@ -12,6 +12,13 @@ fn write_manifest(fixture: &Extracted, inline: &Value) {
     std::fs::write(fixture.place.file(), manifest.to_string()).unwrap();
 }
 
+/// The releases derived their IDs, which a new cluster does only if its manifest says so.
+fn derive_ids(fixture: &Extracted) {
+    let mut manifest: Value = serde_json::from_slice(&std::fs::read(fixture.place.file()).unwrap()).unwrap();
+    manifest["spec"]["config"]["inline"]["accounts"]["ids"] = "derived".into();
+    std::fs::write(fixture.place.file(), manifest.to_string()).unwrap();
+}
+
 fn start(fixture: &Extracted) -> Running {
     let up = fixture.start(&format!(
         "up chat.yaml --port {}",
@@ -78,6 +85,7 @@ fn released_tenant_export_imports_whole() {
         let fixture = Extracted::new(&release, "tenants-sqlite");
         std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
         write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
+        derive_ids(&fixture);
         let _up = start(&fixture);
         fixture.run("bulk-import export/records.jsonl");
         fixture.run("tenants export shop again");
@@ -92,10 +100,11 @@ fn released_views_of_format_3_are_stored_and_import_whole() {
     for release in fixture::releases_with("company-sqlite").unwrap() {
         for is_imported in [false, true] {
             let fixture = Extracted::new(&release, "company-sqlite");
+            write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
             if is_imported {
                 std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
+                derive_ids(&fixture);
             }
-            write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
             let _up = start(&fixture);
             if is_imported {
                 fixture.run("bulk-import export/records.jsonl");
@@ -142,7 +151,9 @@ fn released_export_of_format_4_imports_and_equals_the_restored_backup() {
         for is_imported in [false, true] {
             let fixture = Extracted::new(&release, "backend-sqlite");
             std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
-            if !is_imported {
+            if is_imported {
+                derive_ids(&fixture);
+            } else {
                 fixture.run("restore backup chat.yaml --storage-key-file lost/chat/keys/storage.key");
             }
             let _up = start(&fixture);
