@@ -26,6 +26,7 @@ fn config() -> String {
     format!(
         "[[accounts.providers]]\nid = 'staff'\ntenant = 'firm'\nissuer = 'http://{ISSUER_ADDRESS}'\nclient_id = 'chat'\n\
          app_redirect_urls = ['{REDIRECT_URL}']\naccount_claim = 'oid'\nlifetime_seconds = 315360000\nrecheck_seconds = 0\n\
+         create_accounts = true\n\
          [tenants]\nenabled = true\n\
          list = [{{ domain = 'firm', directory = {{ enabled = true, default_rooms = ['Lobby'], searches_per_minute = 0 }} }}]\n"
     )
