@@ -3,7 +3,7 @@
 use super::details::{Detailed, Offline, RECIPIENTS_MAX};
 use crate::outbox::event_id;
 use serde_json::{Value, json};
-use tim_core::conversation::{Entry, EntryKind};
+use tim_core::conversation::{Entry, EntryKind, SentMessages};
 use tim_core::id::{AccountId, Mid, RoomId};
 use tim_node_runtime::session::Envelope;
 use tim_store::{Event, EventBody, MessageChange, RoomEvent};
@@ -39,6 +39,14 @@ fn event(detailed: &Detailed) -> Option<Value> {
         EventBody::Presence { account, online } => json!({
             "type": if *online { "account.online" } else { "account.offline" },
             "account": account.as_str(),
+        }),
+        EventBody::AccountDeleted {
+            account,
+            sent: policy,
+        } => json!({
+            "type": "account.deleted",
+            "account": account.as_str(),
+            "messages": if *policy == SentMessages::Erased { "erase" } else { "keep" },
         }),
         EventBody::Message { to, entry, .. } => message(detailed, entry, ("to", to.as_str()), to),
         // A room message has many recipients, so it is shown as its sender sees it.
@@ -208,6 +216,7 @@ pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
         | EventBody::RoomChanged { .. }
         | EventBody::Reported { .. }
         | EventBody::Dropped { .. }
+        | EventBody::AccountDeleted { .. }
         | EventBody::MessageChanged { .. } => None,
     }
 }

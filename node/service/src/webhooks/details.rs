@@ -138,6 +138,7 @@ pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option
         None | Some(EventBody::Dropped { .. }) => return Ok(None),
         Some(
             EventBody::Presence { account, .. }
+            | EventBody::AccountDeleted { account, .. }
             | EventBody::Reported {
                 reporter: account, ..
             },

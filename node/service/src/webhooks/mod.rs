@@ -77,6 +77,7 @@ impl Webhooks {
             messages: self.is_wanted(WebhookEvent::MessageSent),
             rooms: self.is_wanted(WebhookEvent::RoomChanged),
             reports: self.is_wanted(WebhookEvent::ReportCreated),
+            account_deletions: self.is_wanted(WebhookEvent::AccountDeleted),
             changes: MessageChanges {
                 edits: self.is_wanted(WebhookEvent::MessageEdited),
                 reactions: self.is_wanted(WebhookEvent::MessageReacted),

@@ -30,6 +30,7 @@ fn event_type(happened: &EventBody) -> Option<WebhookEvent> {
         EventBody::Presence { online: false, .. } => WebhookEvent::AccountOffline,
         EventBody::RoomChanged { .. } => WebhookEvent::RoomChanged,
         EventBody::Reported { .. } => WebhookEvent::ReportCreated,
+        EventBody::AccountDeleted { .. } => WebhookEvent::AccountDeleted,
         EventBody::MessageChanged { change, .. } => match change {
             MessageChange::Edited => WebhookEvent::MessageEdited,
             MessageChange::Reacted => WebhookEvent::MessageReacted,

@@ -32,6 +32,9 @@ pub enum WebhookEvent {
     /// A user reported a message, an account or a room.
     #[serde(rename = "report.created")]
     ReportCreated,
+    /// An account was deleted.
+    #[serde(rename = "account.deleted")]
+    AccountDeleted,
 }
 
 /// Section `[webhooks]`.
@@ -42,8 +45,8 @@ pub struct Webhooks {
     /// Endpoint (`http://` or `https://`) that receives events by POST. Empty disables delivery.
     pub url: String,
     /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`,
-    /// `message.edited`, `message.reacted`, `message.deleted` and `report.created`. `events.dropped` is
-    /// always delivered.
+    /// `message.edited`, `message.reacted`, `message.deleted`, `report.created` and `account.deleted`.
+    /// `events.dropped` is always delivered.
     pub events: Vec<WebhookEvent>,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: Outbound,
@@ -79,6 +82,7 @@ impl Default for Webhooks {
                 WebhookEvent::MessageReacted,
                 WebhookEvent::MessageDeleted,
                 WebhookEvent::ReportCreated,
+                WebhookEvent::AccountDeleted,
             ],
             secret_file: Outbound::default(),
             include_content: false,

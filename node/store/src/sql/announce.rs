@@ -7,6 +7,7 @@ pub struct Announce {
     /// Changes to rooms.
     pub rooms: bool,
     pub reports: bool,
+    pub account_deletions: bool,
     pub changes: MessageChanges,
     /// Whether events go to the router's queue instead of the cluster's webhook.
     pub is_routed: bool,

@@ -346,6 +346,16 @@ impl StorageKeys {
         self.keyed(b"departure event", &parts)
     }
 
+    /// The ID of the event about an account's deletion.
+    pub(crate) fn deletion_event(&self, account: &AccountId, begun_ms: i64, task_version: i64) -> RowKey {
+        let parts: [&[u8]; 3] = [
+            account.as_bytes(),
+            &begun_ms.to_be_bytes(),
+            &task_version.to_be_bytes(),
+        ];
+        self.keyed(b"deletion event", &parts)
+    }
+
     /// The key that identifies a client's retry, from the conversation, sender, client ID and content hash.
     /// It begins with the client ID: clients count upwards, so inserts into the index stay local.
     pub(crate) fn client(

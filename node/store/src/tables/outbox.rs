@@ -3,6 +3,7 @@
 //!
 //! An event is stored in the partition of its subject, and moves with it. Its content is encrypted.
 
+mod account_deletion;
 mod copies;
 mod departure;
 mod presence;
@@ -10,7 +11,9 @@ mod presence;
 use bytes::Bytes;
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
-use tim_core::conversation::{Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, Submission};
+use tim_core::conversation::{
+    Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, SentMessages, Submission,
+};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
 use tim_core::placement;
@@ -30,6 +33,7 @@ use crate::system::poll::{self, Poll, PollPosition};
 use copies::{copy_rows, insert_copies};
 
 pub use crate::sql::announce::{Announce, MessageChanges};
+pub(crate) use account_deletion::announce_deletion;
 pub(crate) use departure::{Departure, events_of_departure};
 pub use presence::{put_presence_events, reported_online};
 
@@ -210,6 +214,8 @@ pub enum EventBody {
         /// `None` if they may have been for other endpoints.
         count: Option<u64>,
     },
+    /// An account's deletion has begun, or now erases its sent messages too. It needs feature level 8.
+    AccountDeleted { account: AccountId, sent: SentMessages },
 }
 
 impl EventBody {
@@ -222,7 +228,8 @@ impl EventBody {
             Self::Presence { .. }
             | Self::RoomChanged { .. }
             | Self::Reported { .. }
-            | Self::Dropped { .. } => None,
+            | Self::Dropped { .. }
+            | Self::AccountDeleted { .. } => None,
         }
     }
 
@@ -234,7 +241,8 @@ impl EventBody {
             Self::Presence { .. }
             | Self::RoomChanged { .. }
             | Self::Reported { .. }
-            | Self::Dropped { .. } => None,
+            | Self::Dropped { .. }
+            | Self::AccountDeleted { .. } => None,
         }
     }
 }

@@ -191,6 +191,29 @@ async fn account_deletion_reports_its_room_changes() {
     assert!(of_type(&receiver, "room.changed").iter().any(left));
 }
 
+#[tim_macros::scenario]
+async fn account_deletion_is_reported_again_only_when_it_erases_more() {
+    let receiver = Receiver::start().await;
+    let cluster = prepare(1, &receiver, "events = [\"account.deleted\"]");
+    let more = format!("{}[accounts.deletion]\nsettle_seconds = 60", cluster.extra);
+    let it = Administered::start_on(cluster, &more).await;
+    let alice = it.register("alice").await;
+    for (messages, count) in [("keep", 1), ("keep", 1), ("erase", 2)] {
+        let path = format!("/accounts/{alice}?messages={messages}");
+        let (code, begun) = it.api("DELETE", &path, Value::Null).await;
+        assert_eq!(code, 202, "{begun}");
+        receiver.until("the event", |it| it.events().len() >= count).await;
+    }
+    let summary = |event: &Value| json!([event["type"], event["account"], event["messages"]]);
+    assert_eq!(
+        Value::from_iter(receiver.events().iter().map(summary)),
+        json!([
+            ["account.deleted", alice, "keep"],
+            ["account.deleted", alice, "erase"]
+        ])
+    );
+}
+
 /// Counts distinct events. An event that was accepted just before its node crashed is sent again with the
 /// same ID.
 fn count_of(receiver: &Receiver, kind: &str, account: &str) -> usize {

@@ -12,6 +12,7 @@ use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::deletion::{self, Deletion};
+use crate::tables::outbox::announce_deletion;
 
 /// Begins to delete an account: removes its credential and profile, and stores the task. Safe to repeat.
 ///
@@ -56,6 +57,7 @@ pub(crate) async fn begin_deletion_in(
         if wanted.sent > begun.sent {
             begun.sent = wanted.sent;
             deletion::write(transaction, slot, &key, &begun, task_version).await?;
+            announce_deletion(transaction, wanted, task_version).await?;
             if local_writer(&transaction.database).is_some() {
                 let version = account.map_or(1, |(version, _)| version + 1);
                 write_tombstone(transaction, &begun, version, informed).await?;
@@ -71,5 +73,6 @@ pub(crate) async fn begin_deletion_in(
     };
     write_tombstone(transaction, wanted, version, informed).await?;
     deletion::write(transaction, slot, &key, wanted, task_version).await?;
+    announce_deletion(transaction, wanted, task_version).await?;
     Ok(Some(wanted.clone()))
 }
