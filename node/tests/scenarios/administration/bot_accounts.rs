@@ -381,3 +381,38 @@ async fn each_webhook_gets_only_its_bots_events_despite_a_failing_one() {
         json!([["message.sent", "for the other"]])
     );
 }
+
+#[tim_macros::scenario]
+async fn webhook_gets_edits_and_deletions() {
+    let endpoint = Receiver::start().await;
+    let it = Administered::start(1, "").await;
+    let bot = Bot::create(&it, "helper", Some(&endpoint)).await;
+    let alice = it.register("alice").await;
+    bot.befriend(&it, &alice).await;
+    let next = async |kind: &str| {
+        let is_wanted = |event: &Value| event["type"] == kind;
+        endpoint
+            .until(kind, |seen| seen.events().iter().any(is_wanted))
+            .await;
+        endpoint.take_events().into_iter().find(is_wanted).unwrap()["message"].clone()
+    };
+    let path = |message: &Value| format!("/accounts/{alice}/history/{}/{}", bot.id, message["number"]);
+
+    let question = post(&it, &alice, json!({"id": 1, "peer": bot.id, "text": "first"})).await;
+    next("message.sent").await;
+    done(&it, "PUT", &path(&question), json!({"text": "second"})).await;
+    let edited = next("message.edited").await;
+    assert_eq!(
+        json!([edited["mid"], edited["content"]["dataString"]]),
+        json!([question["number"], "second"])
+    );
+
+    let answer = post(&it, &bot.id, json!({"id": 2, "peer": alice, "text": "its own"})).await;
+    for (message, from, to) in [(&question, &alice, &bot.id), (&answer, &bot.id, &alice)] {
+        done(&it, "DELETE", &path(message), Value::Null).await;
+        assert_eq!(
+            next("message.deleted").await,
+            json!({"mid": message["number"], "from": from, "to": to})
+        );
+    }
+}

@@ -72,9 +72,28 @@ fn identified(mut event: Value, entry: &Entry) -> Value {
     event
 }
 
-/// Returns the event of another account's entry, without its content.
+/// Returns the `message` of an edit or a deletion, whose `mid` is that of the affected message.
+fn changed(entry: &Entry, bot: &AccountId) -> Option<Value> {
+    let stored = stored_message(entry, bot, false)?;
+    let mid = stored.mid?;
+    let mut message = json!({"mid": mid, "from": entry.sender.as_str()});
+    let (key, to) = match entry.kind {
+        EntryKind::RoomEdit | EntryKind::RoomRevoke => ("room", stored.room_tid.as_ref()?.node.as_str()),
+        _ if entry.sender == *bot => ("to", stored.to_tid.as_ref()?.node.as_str()),
+        _ => ("to", bot.as_str()),
+    };
+    message[key] = Value::from(to);
+    Some(message)
+}
+
+/// Returns the event of a deletion or of another account's entry, without its content.
 fn event_of(entry: &Entry, bot: &AccountId) -> Option<Value> {
-    if entry.sender == *bot || entry.is_imported() || !entry.shown_to(bot) {
+    // An administrator deletes a message in its author's name, which may be the bot's.
+    let is_deletion = matches!(
+        entry.kind,
+        EntryKind::Revoke | EntryKind::Burn | EntryKind::RoomRevoke
+    );
+    if (entry.sender == *bot && !is_deletion) || entry.is_imported() || !entry.shown_to(bot) {
         return None;
     }
     let room = || Some(stored_message(entry, bot, false)?.room_tid?.node);
@@ -87,6 +106,15 @@ fn event_of(entry: &Entry, bot: &AccountId) -> Option<Value> {
     let event = match entry.kind {
         EntryKind::Message | EntryKind::Application => sent(("to", bot.as_str())),
         EntryKind::RoomMessage | EntryKind::RoomApplication => sent(("room", room()?.as_str())),
+        EntryKind::Edit | EntryKind::RoomEdit => {
+            let mut message = changed(entry, bot)?;
+            message["content"] = Value::Null;
+            json!({"type": "message.edited", "message": message})
+        }
+        _ if is_deletion => {
+            let message = changed(entry, bot)?;
+            json!({"type": "message.deleted", "message": message})
+        }
         EntryKind::FriendRequest => json!({"type": "friend.requested", "by": by}),
         EntryKind::RoomPulled => {
             let room = room()?;
@@ -97,9 +125,11 @@ fn event_of(entry: &Entry, bot: &AccountId) -> Option<Value> {
     Some(identified(event, entry))
 }
 
-/// Sets the content of a message's event, or marks it as omitted.
+/// Sets the content of an event that has one, or marks it as omitted.
 fn set_content(event: &mut Value, content: Option<Value>) {
-    if let Some(message) = event.get_mut("message") {
+    if let Some(message) = event.get_mut("message")
+        && message.get("content").is_some()
+    {
         if content.is_none() {
             message["contentOmitted"] = Value::Bool(true);
         }
