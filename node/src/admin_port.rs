@@ -117,7 +117,12 @@ async fn ready(State(state): State<Probes>) -> Response {
 
 async fn status(State(state): State<Probes>) -> Response {
     match state.node.get() {
-        Some(node) => Json(status::collect(node)).into_response(),
+        Some(node) => {
+            let mut page = status::collect(node);
+            // This page needs no token, and the advice names the cluster's weaknesses.
+            page.security = None;
+            Json(page).into_response()
+        }
         // Before the node is built, only part of the status exists.
         None => (
             StatusCode::SERVICE_UNAVAILABLE,

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use tim_cluster::links::operator_channel;
 use tim_cluster::tls::{Material, PeerIdentity, Trust};
 use tim_core::id::NodeName;
+use tim_proto::control::v1::StatusRequest;
 use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tonic::transport::Channel;
 
@@ -29,4 +30,14 @@ pub async fn connect(cluster: &TestCluster, index: usize) -> NodeControlClient<C
         }
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
+}
+
+/// Returns whether the code or the detail of any of a node's security advice contains `text`.
+pub async fn is_advised(cluster: &TestCluster, index: usize, text: &str) -> bool {
+    let mut control = connect(cluster, index).await;
+    let status = control.status(StatusRequest {}).await.unwrap().into_inner();
+    let advice = status.security.unwrap().advice;
+    advice
+        .iter()
+        .any(|one| one.code == text || one.detail.contains(text))
 }

@@ -186,7 +186,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         }
         Verb::Status(status) => {
             let target = target::choose(global, plugin).await?;
-            verbs::status::run(terminal, target.as_ref(), global.output, global.timeout, &status).await
+            verbs::status::run(terminal, target.as_ref(), global, global.timeout, &status).await
         }
         Verb::Scale(scale) => verbs::scale::run(terminal, global, &scale).await,
         Verb::Layout(layout) => verbs::layout::run(terminal, global, &layout).await,

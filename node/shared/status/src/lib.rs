@@ -100,7 +100,7 @@ pub struct Status {
     /// The latest restore, or failover that may have lost commits; null if there has been none.
     pub rewind: Option<Rewind>,
     pub certificates: Vec<Certificate>,
-    /// The settings that are unsafe on the internet.
+    /// The security advice. `/status` omits it, because that page needs no token.
     pub security: Option<Security>,
     /// The background jobs that have a problem, or have run for ten seconds.
     pub jobs: Vec<Job>,

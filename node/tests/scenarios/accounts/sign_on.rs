@@ -14,7 +14,7 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{messenger_auth, request};
 use crate::support::provider::{PAGE, Provider, back_channel, query, step, text, with_credential};
 use crate::support::raw::{self, Raw};
-use crate::support::{TestCluster, http};
+use crate::support::{TestCluster, http, operator};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_config::secrets::Grant;
@@ -450,7 +450,7 @@ async fn an_undecided_provider_admits_its_earlier_users_and_no_new_one() {
     let refused = sign_on(&cluster, &provider, "bob", json!({})).await;
     assert_eq!(refused["error"], "notAllowed");
     assert!(text(&refused, "message").contains("required_claims"), "{refused}");
-    cluster.until_text(0, "/status", "TIM-N269").await;
+    assert!(operator::is_advised(&cluster, 0, "TIM-N269").await);
 }
 
 #[tim_macros::scenario]

@@ -7,7 +7,7 @@ use crate::support::backend::{self, api};
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::messenger_auth;
 use crate::support::raw::{Raw, auth, post};
-use crate::support::{TestCluster, eventually, http};
+use crate::support::{TestCluster, eventually, http, operator};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_config::Role;
@@ -44,9 +44,7 @@ async fn listed(it: &Administered, id: &str) -> Value {
 }
 
 async fn is_advised(it: &Administered) -> bool {
-    it.cluster.status(0).await["security"]
-        .to_string()
-        .contains("TIM-N270")
+    operator::is_advised(&it.cluster, 0, "TIM-N270").await
 }
 
 #[tim_macros::scenario]
@@ -293,9 +291,12 @@ async fn older_cluster_asks_for_a_review_until_registration_is_stated() {
     let new = Box::pin(Administered::start(1, "[security]\n")).await;
     let stated = Box::pin(Administered::start(1, &format!("{OPEN}{HOLD}"))).await;
     let older = Box::pin(Administered::start(1, &format!("[security]\n{HOLD}"))).await;
-    older.cluster.until_text(0, "/status", "TIM-N267").await;
+    eventually("the advice", async || {
+        operator::is_advised(&older.cluster, 0, "TIM-N267").await
+    })
+    .await;
     for it in [&new, &stated] {
-        assert!(!it.cluster.status(0).await.to_string().contains("TIM-N267"));
+        assert!(!operator::is_advised(&it.cluster, 0, "TIM-N267").await);
     }
 }
 

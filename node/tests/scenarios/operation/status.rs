@@ -7,12 +7,13 @@ use crate::support::{TestCluster, Wait, operator};
 use std::time::Duration;
 use tim_proto::control::v1::{DrainRequest, StatusReply, StatusRequest};
 
-/// Removes what changes between two readings.
+/// Removes what changes between two readings, and the advice, which the page omits.
 fn lasting(reply: StatusReply) -> StatusReply {
     StatusReply {
         uptime_seconds: 0,
         resident_bytes: 0,
         slow_requests: Vec::new(),
+        security: None,
         ..reply
     }
 }
@@ -41,6 +42,17 @@ async fn status_page_converts_to_the_grpc_response() {
         }
         assert!(wait.continues(), "the status keeps changing");
     }
+}
+
+#[tim_macros::scenario]
+async fn advice_needs_a_token() {
+    // Tests run with the profile `compatible`.
+    let it = Administered::start(1, "").await;
+    assert!(operator::is_advised(&it.cluster, 0, "TIM-N266").await);
+    let (_, overview) = it.get(0, "/cluster").await;
+    assert!(overview["advice"].to_string().contains("TIM-N266"), "{overview}");
+    let page = it.cluster.status(0).await;
+    assert!(!page.to_string().contains("TIM-N266"), "{page}");
 }
 
 #[tim_macros::scenario]

@@ -5,7 +5,7 @@
 use crate::support::administered::Administered;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::people::PRIVATE;
-use crate::support::{TestCluster, eventually, sqlite};
+use crate::support::{TestCluster, eventually, operator, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_core::conversation::EntryKind::{self, RoomEdit, RoomMessage, RoomReaction};
@@ -79,9 +79,11 @@ async fn earlier_room_is_counted_and_erased_only_on_request() {
     }
     it.cluster.run_all().await;
     it.cluster.advance(ERASURE_DELAY).await;
-    it.cluster
-        .until_text(0, "/status", "deleted rooms that keep their messages: 1")
-        .await;
+    let counted = "deleted rooms that keep their messages: 1";
+    eventually("the advice", async || {
+        operator::is_advised(&it.cluster, 0, counted).await
+    })
+    .await;
     assert!(content_rows(&it.cluster) >= 4);
 
     for begun in [1, 0] {
@@ -89,9 +91,10 @@ async fn earlier_room_is_counted_and_erased_only_on_request() {
         assert_eq!(step, json!({"begun": begun}));
     }
     it.cluster.advance(PAUSE_MAX).await;
-    it.cluster
-        .until(0, "/status", "no advice", |_, body| !body.contains("TIM-N275"))
-        .await;
+    eventually("no advice", async || {
+        !operator::is_advised(&it.cluster, 0, "TIM-N275").await
+    })
+    .await;
     assert_eq!(content_rows(&it.cluster), 0);
 }
 

@@ -73,7 +73,7 @@ pub struct StatusDocument {
     pub federation: Option<FederationRow>,
     /// The latest restore, or failover that may have lost commits; null if no node reports one.
     pub rewind: Option<RewindRow>,
-    /// Security advice; null if no node responds. It does not affect the verdict.
+    /// Security advice; null if it cannot be read. It does not affect the verdict.
     pub exposure: Option<ExposureRow>,
     /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
     pub capacity: Vec<CapacityRow>,

@@ -1,6 +1,8 @@
 //! `tim status`: prints the status once, continuously, or as a document.
 
-use crate::arguments::StatusArguments;
+mod advice;
+
+use crate::arguments::{Global, StatusArguments};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::{OutputFormat, write_document};
@@ -8,6 +10,7 @@ use crate::status::screen::{self, Detail};
 use crate::status::{StatusDocument, Verdict};
 use crate::target::{Target, find_cluster};
 use crate::terminal::Terminal;
+use advice::AdviceSource;
 use jiff::Timestamp;
 use std::time::Duration;
 use tim_catalogue::command_line;
@@ -26,6 +29,7 @@ struct View<'a> {
     cluster: String,
     format: OutputFormat,
     detail: Detail,
+    advice: AdviceSource<'a>,
 }
 
 /// Shows the status.
@@ -35,11 +39,12 @@ struct View<'a> {
 pub async fn run(
     terminal: &Terminal,
     target: &dyn Target,
-    format: OutputFormat,
+    global: &Global,
     timeout: Option<Duration>,
     arguments: &StatusArguments,
 ) -> Outcome {
     let cluster = find_cluster(target, arguments.cluster_name()).await?;
+    let format = global.output;
     let detail = Detail {
         wide: format == OutputFormat::Wide,
         verbose: arguments.verbose,
@@ -47,6 +52,7 @@ pub async fn run(
     let view = View {
         terminal,
         target,
+        advice: AdviceSource::new(global, &cluster),
         cluster,
         format,
         detail,
@@ -57,7 +63,8 @@ pub async fn run(
     if arguments.watch {
         return view.watch().await;
     }
-    let status = view.look().await?;
+    let mut status = view.look().await?;
+    view.add_advice(&mut status).await;
     view.show(&status)?;
     Ok(exit_of(status.verdict))
 }
@@ -74,6 +81,20 @@ impl View<'_> {
     async fn look(&self) -> Outcome<StatusDocument> {
         let observed = self.target.observe(&self.cluster).await?;
         Ok(StatusDocument::of(&observed, Timestamp::now()))
+    }
+
+    /// The rest of the status is useful without it, so a failure is only reported.
+    async fn add_advice(&self, status: &mut StatusDocument) {
+        if let Err(failure) = self.advice.complete(status).await {
+            let remedy = format!(
+                "get access to pods/portforward and the Secret {}-administrator, or read it in the console",
+                self.cluster
+            );
+            self.terminal.message(format!(
+                "The security advice is not shown: {}",
+                failure.remedy(remedy)
+            ));
+        }
     }
 
     fn show(&self, status: &StatusDocument) -> Outcome<()> {
@@ -97,7 +118,11 @@ impl View<'_> {
         let live = self.terminal.can_watch() && !self.format.is_document();
         let _screen = live.then(|| self.terminal.alternate_screen());
         loop {
-            let status = self.look().await?;
+            let mut status = self.look().await?;
+            if live || self.format.is_document() {
+                // A message would be repeated with each refresh.
+                let _ = self.advice.complete(&mut status).await;
+            }
             if live {
                 self.terminal
                     .draw(&screen::lines(&status, self.detail, Timestamp::now()));
@@ -118,8 +143,9 @@ impl View<'_> {
         let deadline = tokio::time::Instant::now() + limit;
         let mut last = String::new();
         loop {
-            let status = self.look().await?;
+            let mut status = self.look().await?;
             if status.verdict == Verdict::Healthy {
+                self.add_advice(&mut status).await;
                 self.show(&status)?;
                 return Ok(Exit::Done);
             }

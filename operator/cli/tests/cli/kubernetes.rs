@@ -53,7 +53,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("scale chat --replicas 1", &[]),
     ("secret datacenters", &[]),
     ("split chat --at 1", &[]),
-    ("status", &[]),
+    ("status", ADMIN),
     ("switchover chat d0", &[]),
     ("up", &[]),
     ("url", &[]),
@@ -123,7 +123,13 @@ async fn check(line: &str, expected: &[&str]) {
         "contexts": [{"name": "test", "context": {"cluster": "test"}}],
         "clusters": [{"name": "test", "cluster": {"server": format!("http://{}", listener.local_addr().unwrap())}}],
     });
-    tokio::spawn(axum::serve(listener, api_server(Arc::clone(&received))).into_future());
+    let mut server = api_server(Arc::clone(&received));
+    if line == "status" {
+        // It asks for the advice only after a node has responded.
+        let page = get(|| std::future::ready(Json(json!({"node": "chat-1", "state": "serving"}))));
+        server = server.route("/api/v1/namespaces/default/pods/chat-1:5082/proxy/status", page);
+    }
+    tokio::spawn(axum::serve(listener, server).into_future());
     let account = json!({"name": "alice", "passwordHash": "$2a$04$FrEXaV6cdnWZ/5EB5oiAkez7POLDoCPbGOyRk1AT6g1oHseuoKHxq"});
     for (name, content) in [
         ("config", config),

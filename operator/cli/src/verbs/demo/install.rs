@@ -75,7 +75,7 @@ pub async fn up(terminal: &Terminal, global: &Global, arguments: &UpArguments) -
         wait_for: Some(WaitFor::Healthy),
     };
     let target = KubernetesTarget::open(&global).await?;
-    status::run(terminal, &target, global.output, Some(site.wait_max), &healthy).await?;
+    status::run(terminal, &target, &global, Some(site.wait_max), &healthy).await?;
     // Between two steps of a rollout, all nodes are healthy too.
     output(&mut site.kubectl(&[
         "wait",
