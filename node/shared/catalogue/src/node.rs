@@ -873,4 +873,14 @@ causes! {
         remedy: "run tim rooms erase-deleted in each data centre, which cannot be undone",
         severity: Stays,
     }
+
+    DATABASES_UNVERIFIED = "TIM-N276" {
+        name: "databases_unverified",
+        reason: "DatabasesUnverified",
+        what: "Nodes do not verify the server of a remote database.",
+        why: "Its DSN does not require a certificate for the host's name. An evaluation database has no TLS.",
+        meaning: "This is advice, and does not affect health. Anyone who can intercept the connection can pose as the server, and read or change its rows. Their content stays encrypted with the storage key.",
+        remedy: "use a server with TLS, and add sslmode=verify-full or ssl-mode=VERIFY_IDENTITY and its CA to the DSN, unless you trust the network",
+        severity: Stays,
+    }
 }

@@ -188,6 +188,26 @@ impl Dsn {
         self
     }
 
+    /// Returns whether a remote host is accepted without a certificate for its name. Checking the chain is
+    /// not enough, because any certificate of a public authority passes that.
+    pub(crate) fn is_unverified(&self) -> bool {
+        let Target::Server(server) = &self.target else {
+            return false;
+        };
+        server.hosts.iter().any(|host| match &host.options {
+            Options::Postgres(options) => {
+                options.get_socket().is_none()
+                    && !is_local(options.get_host())
+                    && !matches!(options.get_ssl_mode(), PgSslMode::VerifyFull)
+            }
+            Options::MySql(options) => {
+                options.get_socket().is_none()
+                    && !is_local(options.get_host())
+                    && !matches!(options.get_ssl_mode(), MySqlSslMode::VerifyIdentity)
+            }
+        })
+    }
+
     #[must_use]
     pub fn engine(&self) -> Engine {
         self.engine

@@ -395,6 +395,12 @@ impl Database {
         self.inner.dsn.engine()
     }
 
+    /// Returns whether its DSN accepts a remote server without a certificate for the host's name.
+    #[must_use]
+    pub fn is_unverified(&self) -> bool {
+        self.inner.dsn.is_unverified()
+    }
+
     /// Returns the database's location, without any secret.
     #[must_use]
     pub fn place(&self) -> &str {

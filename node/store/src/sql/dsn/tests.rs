@@ -174,3 +174,23 @@ fn remote_user_database_is_verified_unless_the_dsn_states_a_mode() {
         assert_eq!(Vec::from_iter(modes).join(" "), expected, "{text}");
     }
 }
+
+#[test]
+fn remote_host_is_unverified_unless_its_name_is_checked() {
+    for (text, expected) in [
+        ("postgres://h/d", true),
+        ("postgres://h/d?sslmode=require", true),
+        ("postgres://h/d?sslrootcert=/ca", true),
+        ("postgres://127.0.0.1,h/d", true),
+        ("postgres://h/d?sslmode=verify-full", false),
+        ("postgres://127.0.0.1/d", false),
+        ("postgres:///d?host=/run", false),
+        ("mysql://h/d?ssl-ca=/ca", true),
+        ("mysql://h/d?ssl-mode=VERIFY_IDENTITY", false),
+        ("mysql://h/d?socket=/run/mysql", false),
+        ("mysql://localhost/d", false),
+        ("sqlite:d0.db", false),
+    ] {
+        assert_eq!(text.parse::<Dsn>().unwrap().is_unverified(), expected, "{text}");
+    }
+}
