@@ -27,9 +27,10 @@ impl SendPath {
             self.accounts.users.refuse_friends()?;
         }
         // Between addresses, a block counts as an open request. Ending a silent block is silent too.
-        let is_silent = operation != Operation::AddFriend
-            && contact.is_none()
-            && self.exceeds_block_limit(&from.account, &peer).await?;
+        let may_be_silent = operation != Operation::AddFriend && contact.is_none();
+        let exceeds_limit = may_be_silent && self.exceeds_block_limit(&from.account, &peer).await?;
+        // A block needs no right to write, so its notices would outlast a mute or a room's closing.
+        let is_silent = exceeds_limit || (may_be_silent && self.access.limits_reach_of(from));
         // An account that can be removed is in the sender's conversation list already.
         if operation != Operation::RemoveFriend {
             if from.account == peer {
@@ -57,7 +58,7 @@ impl SendPath {
                 // The request that this accepts has listed the conversation for both.
                 is_listed = contact.is_none() && relations.waits(Side::of(&peer, &from.account));
             }
-            if is_silent {
+            if exceeds_limit {
                 list_direct(&self.runtime.databases, &from.account, &peer).await?;
             } else if !is_listed {
                 list_both(&self.runtime.databases, &from.account, &peer).await?;

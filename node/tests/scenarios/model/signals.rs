@@ -2,7 +2,7 @@
 //! one causes none.
 
 use crate::model::action::{
-    Action, Call, Chat, Device, Marker, Request, RoomNumber, RoomRequest, Text, USERS, User,
+    Action, Call, Chat, Device, Marker, Policy, Request, RoomNumber, RoomRequest, Text, USERS, User,
 };
 use crate::model::state::{Listing, Model, Relation, Stream};
 use std::collections::{BTreeMap, BTreeSet};
@@ -224,6 +224,7 @@ impl Expected {
                     (Request::AddFriend(..), Relation::Added, _) => None,
                     (Request::AddFriend(..), _, Relation::Added) => Some(business::FRIEND),
                     (Request::AddFriend(..), ..) => Some(business::ADD_ROSTER),
+                    (.., Relation::None) if before.policy == Policy::Assigned => None,
                     (Request::Block(_), Relation::None, Relation::None) => Some(business::BLOCK_ROSTER),
                     (Request::Block(_), ..) | (.., Relation::Blocked) => None,
                     _ => Some(business::REMOVE_ROSTER),
