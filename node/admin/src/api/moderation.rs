@@ -55,6 +55,9 @@ pub(super) struct RoomSettings {
     history_hidden: Option<bool>,
     /// Whether only the founder and the managers can send.
     announcement: Option<bool>,
+    /// `true` makes an open room private. Its members stay, and it cannot become open again. It needs the
+    /// `admin` role.
+    private: Option<bool>,
 }
 
 /// Deletes a message between two accounts.
@@ -193,7 +196,7 @@ pub(super) async fn mute(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Closes or reopens a room, hides its earlier history from new members, or lets only its leaders send.
+/// Closes or reopens a room, makes it private, hides its earlier history, or lets only its leaders send.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation",
     operation_id = "configureRoom", params(("room" = RoomRef, Path, description = "Room ID.")),
     request_body = RoomSettings, responses((status = 204, description = "The settings were changed."), OrProblem))]
@@ -206,11 +209,20 @@ pub(super) async fn configure(
     let room = caller.room("room", &room).await?;
     let concerned = Concerned::from(&room);
     caller.require_admin_if(given.history_hidden == Some(false), "reveal a room's history")?;
+    if given.private == Some(false) {
+        return Err(Problem::field(
+            "private",
+            "a room cannot become open; leave it out, or set it to true",
+        ));
+    }
+    // It cannot be undone.
+    caller.require_admin_if(given.private.is_some(), "make a room private")?;
     let change = RoomConfiguration {
         closed: given.closed,
         history_hidden: given.history_hidden,
         announcement: given.announcement,
         link_epoch: None,
+        makes_private: given.private.is_some(),
     };
     let work = async move {
         Ok(service

@@ -14,6 +14,7 @@ use crate::service::Service;
 use crate::tim::{self, stored_message};
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use tim_catalogue::administration::AGAINST_THE_RULES;
 use tim_core::conversation::{
     Operation, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
 };
@@ -24,7 +25,7 @@ use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::REACTION;
 use tim_wire::extension::{TimResponse, op};
 use tim_wire::structs::{message_kind, operation::REVOKE};
-use tim_wire::{Tid, TimMessage};
+use tim_wire::{ErrorCode, Tid, TimMessage};
 
 /// The longest mute: 100 years. Its end must fit Unix nanoseconds.
 const MUTE_SECONDS_MAX: i64 = 100 * 365 * 86_400;
@@ -64,7 +65,7 @@ impl Handler for Request {
                 closed: fields.closed,
                 history_hidden: fields.history_hidden,
                 announcement: fields.announcement,
-                link_epoch: None,
+                ..RoomConfiguration::default()
             };
             Ok(Self::Configure(
                 fields.room()?,
@@ -151,6 +152,11 @@ impl Service {
         if change == RoomConfiguration::default() {
             let detail = "request.closed: missing; set closed, historyHidden or announcement";
             return Err(Error::Invalid(detail.to_owned()));
+        }
+        let level = self.runtime.databases.store().features().level();
+        if change.makes_private && level < RoomConfiguration::PRIVATE_LEVEL {
+            let detail = "a room can become private only at feature level 8: finish the upgrade, and remove upgrade.hold_feature_level";
+            return Err(Error::refused(ErrorCode::Interface, &AGAINST_THE_RULES, detail));
         }
         if change.announcement.is_some() {
             self.accounts

@@ -820,7 +820,7 @@ causes! {
         what: "Accounts and rooms may date from the open defaults of release 0.8.0.",
         why: "The cluster was upgraded or restored, has the default profile, and does not set accounts.registration.",
         meaning: "This is advice, and does not affect health. Whoever has registered earlier keeps the account, receives what a backend sends to its name, and can join and read every open room.",
-        remedy: "review GET /api/v1/accounts, and block or adopt unknown accounts; review GET /api/v1/rooms, and close each open room that should be private; then set accounts.registration to invitation, closed or open, which ends this advice",
+        remedy: "review GET /api/v1/accounts, and block or adopt unknown accounts; review GET /api/v1/rooms, and send private: true to PATCH /api/v1/rooms/ROOM/settings for each open room that should be private; then set accounts.registration to invitation, closed or open, which ends this advice",
         severity: Stays,
     }
 

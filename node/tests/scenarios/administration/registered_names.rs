@@ -343,3 +343,18 @@ async fn adoption_removes_what_the_other_party_has_set() {
     let message = json!({"id": 1, "peer": "name:carol", "text": "shipped"});
     api(&it, "POST", "/accounts/name:shop/messages", message, 201).await;
 }
+
+#[tim_macros::scenario]
+async fn open_room_becomes_private_from_level_8() {
+    for (hold, status) in [("[upgrade]\nhold_feature_level = 7\n", 409), ("", 204)] {
+        let it = Box::pin(Administered::start(1, &format!("{OPEN}{hold}"))).await;
+        api(&it, "PUT", "/accounts/name:shop", json!({}), 201).await;
+        let open = json!({"founder": "name:shop", "topic": "Order", "private": false});
+        let created = api(&it, "POST", "/rooms", open, 201).await;
+        let room = format!("/rooms/{}", created["room"].as_str().unwrap());
+        let settings = format!("{room}/settings");
+        api(&it, "PATCH", &settings, json!({"private": false}), 400).await;
+        api(&it, "PATCH", &settings, json!({"private": true}), status).await;
+        assert_eq!(api(&it, "GET", &room, NULL, 200).await["private"], status == 204);
+    }
+}

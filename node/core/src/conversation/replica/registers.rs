@@ -79,7 +79,7 @@ pub enum Part {
     Invited,
 }
 
-/// The attributes of a room that never change.
+/// The attributes that a room gets at its creation. Making it private writes them again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Creation {
     /// See [`Room::id`].
@@ -134,7 +134,7 @@ pub enum Write {
     Banned(AccountId, bool),
     /// Whether an account has blocked the room.
     BlocksRoom(AccountId, bool),
-    /// The room's fixed attributes.
+    /// The attributes of the room's creation.
     Creation(Creation),
     /// The room's founder and managers.
     Leaders(Leaders),

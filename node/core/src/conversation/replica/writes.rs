@@ -116,6 +116,9 @@ impl Registers {
             writes.push(Write::Cancelled(after.cancelled));
         }
         let given: RoomConfiguration = request.body(RoomOperation::Configure);
+        if given.makes_private {
+            writes.push(Write::Creation(creation(after)));
+        }
         writes.extend(given.closed.map(|_| Write::Closed(after.settings.closed)));
         writes.extend(
             given

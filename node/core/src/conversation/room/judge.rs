@@ -400,8 +400,12 @@ impl Operation<'_> {
     fn configure(&self, submission: &Submission) -> Result<Step, Refusal> {
         let change = RoomConfiguration::from_body(&submission.body).ok_or(Refusal::Malformed)?;
         self.by_moderator()?;
+        if change.makes_private && *self.sender != AccountId::system() {
+            return Err(Refusal::NotAllowed);
+        }
         Ok(Step {
             room: Some(Room {
+                private: self.room.private || change.makes_private,
                 settings: self
                     .room
                     .settings

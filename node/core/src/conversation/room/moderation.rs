@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Rank, Room, RoomBody, RoomMember};
 use crate::conversation::Refusal;
+use crate::feature::FeatureLevel;
 use crate::id::Seq;
 
 /// A room's moderation settings.
@@ -49,6 +50,14 @@ pub struct RoomConfiguration {
     pub announcement: Option<bool>,
     /// See [`RoomSettings::link_epoch`].
     pub link_epoch: Option<u64>,
+    /// Makes an open room private, for good. Only the system may set it.
+    #[serde(skip)]
+    pub makes_private: bool,
+}
+
+impl RoomConfiguration {
+    /// The feature level from which every home reads [`Self::makes_private`].
+    pub const PRIVATE_LEVEL: FeatureLevel = FeatureLevel(8);
 }
 
 /// The body of [`RoomOperation::Mute`](super::RoomOperation::Mute).
@@ -59,18 +68,27 @@ pub struct RoomMute {
 }
 
 impl RoomBody for RoomConfiguration {
+    /// Appends a byte only for [`Self::makes_private`], so that other bodies stay as they were.
+    fn to_body(&self) -> Bytes {
+        // Flags and integers always serialise.
+        let mut body = postcard::to_stdvec(self).unwrap_or_default();
+        body.extend(self.makes_private.then_some(1_u8));
+        body.into()
+    }
+
     /// Version 0.2.0 writes only the first two fields, and ignores the others.
     fn from_body(body: &Bytes) -> Option<Self> {
         let ((closed, history_hidden), rest) = postcard::take_from_bytes(body).ok()?;
-        let (announcement, link_epoch) = match rest {
-            [] => (None, None),
-            _ => postcard::from_bytes(rest).ok()?,
+        let ((announcement, link_epoch), rest) = match rest {
+            [] => ((None, None), rest),
+            _ => postcard::take_from_bytes(rest).ok()?,
         };
         Some(Self {
             closed,
             history_hidden,
             announcement,
             link_epoch,
+            makes_private: matches!(rest, [1, ..]),
         })
     }
 }

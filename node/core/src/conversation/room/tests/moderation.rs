@@ -189,3 +189,20 @@ fn hidden_history_takes_no_reactions() {
     assert_eq!(world.refusal("s", React(after)), None);
     assert_eq!(world.refusal("q", React(before)), None);
 }
+
+#[test]
+fn only_the_system_makes_a_room_private() {
+    let mut world = World::with_members(false);
+    let change = RoomConfiguration {
+        makes_private: true,
+        ..RoomConfiguration::default()
+    };
+    let refused = world.run("f", "f", RoomOperation::Configure, change.to_body());
+    assert_eq!(refused.err(), Some(Refusal::NotAllowed));
+    world
+        .run(SYSTEM, SYSTEM, RoomOperation::Configure, change.to_body())
+        .unwrap();
+    assert_eq!(world.configure("f", Some(false), None), None);
+    assert_eq!(world.done("s", "s", Join).kind, EntryKind::RoomApplied);
+    assert_eq!((world.room().private, world.room().members), (true, 4));
+}
