@@ -336,7 +336,7 @@ async function leave({ admin, provider, logs, openConsole }: Company, alice: Tab
   await alice.at("textarea").clear();
   await press(alice, "Details");
   await expect(alice.at("#members .titles")).toHaveText([
-    /Alice.*Owner/,
+    /Alice(?!.*Owner)/,
     /Bob.*bob@example.org/,
     /Carol.*\(deactivated\)/,
   ]);

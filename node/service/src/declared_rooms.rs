@@ -203,6 +203,30 @@ impl Service {
         mirror::change_room(&self.runtime, &room.id, RoomOperation::Modify, change.to_body()).await
     }
 
+    /// Makes a member the founder of a default room, and sets the fields that `profile` has.
+    #[crate::boxed]
+    pub async fn appoint_founder(
+        &self,
+        room: &RoomId,
+        founder: AccountId,
+        profile: RoomProfile,
+    ) -> Result<(), Error> {
+        if !self.runtime.databases.is_member(room, &founder).await? {
+            return Err(conflict("the founder must be a member: add the account first"));
+        }
+        let change = RoomChange {
+            founder: Some(founder),
+            managers: None,
+            // This removes the declaration.
+            profile: RoomProfile {
+                extra: Some(BTreeMap::new()),
+                ..profile
+            },
+        };
+        mirror::change_room(&self.runtime, room, RoomOperation::Modify, change.to_body()).await?;
+        Ok(())
+    }
+
     /// Applies an administrator's operation on one member of a declared room. Repeating it is no error.
     #[crate::boxed]
     pub async fn change_declared_member(
@@ -220,6 +244,10 @@ impl Service {
                     .await?;
             }
             (RoomOperation::Kick, Some(account)) => difference.dismiss.push(account),
+            (RoomOperation::Ban, Some(account)) if !room.private => {
+                self.accounts.require(&account).await?;
+                return mirror::ban(&self.runtime, &room.id, account).await;
+            }
             (RoomOperation::Cancel, _) if room.members == 0 => return self.delete_declared(&room.id).await,
             (RoomOperation::Cancel, _) => return Err(conflict("the room has members: set removeMembers")),
             _ => {

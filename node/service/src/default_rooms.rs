@@ -5,6 +5,8 @@
 
 use crate::command::Command;
 use crate::error::Error;
+use crate::mirror;
+use crate::names::{DEFAULT_ROOM_GENERATIONS, default_room_ids};
 use crate::principal::Principal;
 use crate::send::SendPath;
 use futures::StreamExt as _;
@@ -14,13 +16,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_catalogue::node::DEFAULT_ROOM_NOT_JOINED;
-use tim_core::conversation::{Room, RoomOperation};
+use tim_core::conversation::{Declaration, Room, RoomBody as _, RoomCreation, RoomOperation, RoomProfile};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::log_limit::LogLimit;
-use tim_store::account_index::names;
 use tokio::sync::{Mutex, mpsc};
 
 const WAITING_MAX: usize = 10_000;
@@ -28,8 +29,6 @@ const AT_ONCE: usize = 8;
 /// The people whose next logins need no read.
 const JOINED_MAX: u64 = 100_000;
 const JOINED_TTL: Duration = Duration::from_hours(1);
-/// The ID of a deleted room cannot be used again, so each name has several.
-const GENERATIONS: u8 = 16;
 
 #[derive(Debug)]
 pub struct DefaultRooms {
@@ -110,39 +109,49 @@ impl DefaultRooms {
         }
     }
 
-    /// Every node and data centre derives the same ID from the name, so concurrent logins found only one
+    /// Every node and data centre derives the same ID from the name, so concurrent logins create only one
     /// room.
     #[crate::boxed]
     async fn join_named(&self, person: &Principal, name: &str) -> Result<(), Error> {
         let databases = &self.runtime.databases;
-        let tenant = person.tenant();
-        for generation in 0..GENERATIONS {
-            let seed = names::default_room_seed(databases.store(), tenant, name, generation);
-            let id = RoomId::new(self.runtime.ids.room_id(seed, tenant.as_str()))
-                .map_err(|_| Error::NoSuchRoom(None))?;
+        for id in default_room_ids(&self.runtime, name, person.tenant()) {
             let found = databases.rooms(std::slice::from_ref(&id)).await?.pop().flatten();
             match found {
                 Some(room) if room.cancelled => {}
                 Some(room) => return self.join(person, &room).await,
-                None => return self.found(person, id, name).await,
+                None => return self.create(person, id, name).await,
             }
         }
         Err(Error::Invalid(format!(
-            "a room of this name was deleted {GENERATIONS} times; choose another name"
+            "a room of this name was deleted {DEFAULT_ROOM_GENERATIONS} times; choose another name"
         )))
     }
 
+    /// The room has no founder, because nobody has chosen the person who logs in first.
     #[crate::boxed]
-    async fn found(&self, person: &Principal, id: RoomId, name: &str) -> Result<(), Error> {
-        let draft = self
-            .send_path
-            .create_room_with_id(person, id.clone(), name.to_owned(), false)
-            .await?;
-        let Err(error) = self.send_path.commit(draft).await else {
-            return Ok(());
+    async fn create(&self, person: &Principal, id: RoomId, name: &str) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        self.send_path.accounts.refuse_room_changes(&person.account)?;
+        if databases.store().features().level() < Room::OPEN_DECLARED_LEVEL {
+            let detail = "a new default room needs feature level 8; finish the upgrade";
+            return Err(Error::Invalid(detail.to_owned()));
+        }
+        // With its ID as its name, it is not taken for a backend's room in an export.
+        let declaration = Declaration {
+            name: id.as_str().to_owned(),
+            tenant: person.tenant().clone(),
         };
-        // Another person may have been first.
-        let room = self.runtime.databases.room(&id).await?.ok_or(error)?;
+        let creation = RoomCreation {
+            id: id.clone(),
+            private: false,
+            profile: RoomProfile {
+                topic: Some(name.to_owned()),
+                extra: Some(declaration.to_extra()),
+                ..RoomProfile::default()
+            },
+        };
+        mirror::change_room(&self.runtime, &id, RoomOperation::Create, creation.to_body()).await?;
+        let room = databases.room(&id).await?.ok_or(Error::NoSuchRoom(None))?;
         self.join(person, &room).await
     }
 

@@ -58,6 +58,13 @@ pub(crate) async fn change_members(
     Ok(Difference { admit, dismiss })
 }
 
+/// Bans an account from an open room without a founder.
+#[crate::boxed]
+pub(crate) async fn ban(runtime: &Runtime, room: &RoomId, account: AccountId) -> Result<(), Error> {
+    let accounts = listed(runtime, room, &[account]).await?;
+    each(runtime, room, RoomOperation::Ban, accounts).await.map(drop)
+}
+
 /// Creates, modifies or cancels a mirror. Returns `false` if it had been created before.
 pub(crate) async fn change_room(
     runtime: &Runtime,

@@ -11,7 +11,11 @@ use tim_core::border::account::profile::declared_name;
 use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::Runtime;
+use tim_store::account_index::names::default_room_seed;
 use tim_store::{AccountRow, import};
+
+/// The ID of a deleted room cannot be used again, so each default room has several.
+pub(crate) const DEFAULT_ROOM_GENERATIONS: u8 = 16;
 
 /// Marks a name where an ID is expected.
 pub const PREFIX: &str = "name:";
@@ -41,6 +45,15 @@ pub enum Change {
 pub fn room_id(runtime: &Runtime, name: &str, domain: &str) -> Result<RoomId, Error> {
     let seed = import::room_seed(runtime.databases.store(), name, domain);
     RoomId::new(runtime.ids.room_id(seed, domain)).map_err(|error| Error::Invalid(format!("room: {error}")))
+}
+
+/// Returns the IDs that the default room of a name gets, one after the deletion of another.
+pub(crate) fn default_room_ids(runtime: &Runtime, name: &str, tenant: &Tenant) -> Vec<RoomId> {
+    let ids = (0..DEFAULT_ROOM_GENERATIONS).filter_map(|generation| {
+        let seed = default_room_seed(runtime.databases.store(), tenant, name, generation);
+        RoomId::new(runtime.ids.room_id(seed, tenant.as_str())).ok()
+    });
+    ids.collect()
 }
 
 /// Returns whether the requests to a tenant's endpoints carry names, or with `None` those to the cluster's.
@@ -162,6 +175,7 @@ async fn room_names(
     for rooms in rooms.chunks(ROWS_PER_READ) {
         for room in runtime.databases.rooms(rooms).await?.into_iter().flatten() {
             if let Some(declaration) = room.declaration()
+                && declaration.name != room.id.as_str()
                 && tenant.is_none_or(|tenant| *tenant == declaration.tenant)
             {
                 names.insert(room.id.clone(), declaration.name);

@@ -32,7 +32,7 @@ use tim_node_runtime::Runtime;
 #[derive(Debug)]
 pub struct SendPath {
     runtime: Arc<Runtime>,
-    accounts: Arc<Accounts>,
+    pub(crate) accounts: Arc<Accounts>,
     access: Arc<AccessControl>,
     addresses: Arc<Addresses>,
     attachments: Arc<Attachments>,

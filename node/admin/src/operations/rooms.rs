@@ -150,10 +150,16 @@ pub(crate) async fn change(
     if let Command::UpdateRoom { room, change } = &command
         && let Some(declared) = declared(&service, &actor, room).await?
     {
+        if let (Some(founder), None, false) = (&change.founder, &change.managers, declared.private) {
+            service
+                .appoint_founder(room, founder.clone(), change.profile.clone())
+                .await?;
+            return Ok(());
+        }
         if change.founder.is_some() || change.managers.is_some() {
             return Err(Problem::field(
                 "managers",
-                "a declared room has no founder or managers",
+                "a declared room has no founder or managers; an open default room takes a founder first, and then managers",
             ));
         }
         service.modify_declared(&declared, change.profile.clone()).await?;

@@ -186,8 +186,8 @@ impl Room {
         size_of::<Self>() + postcard::experimental::serialized_size(self).unwrap_or(MAX_PROFILE_BYTES)
     }
 
-    /// Returns whether the room mirrors an external member list. Only the system changes a mirror's members,
-    /// and it has no leaders.
+    /// Returns whether the room mirrors an external member list. It has no leaders, and only the system
+    /// changes its members, unless it [is open](Self::is_open_declared).
     #[must_use]
     pub fn is_mirror(&self) -> bool {
         self.founder == AccountId::system() && !self.cancelled

@@ -49,7 +49,8 @@ impl Candidate {
         let room = self.row.room.as_ref()?;
         // Only addresses can join a room of the network.
         let is_local = tim_federation::RoomName::of(&room.id).is_none();
-        (!room.private && room.founder().is_some() && is_local).then_some(Bearer::Room)
+        let is_open = room.is_open_declared() || (!room.private && room.founder().is_some());
+        (is_open && is_local).then_some(Bearer::Room)
     }
 }
 

@@ -77,7 +77,7 @@ impl SendPath {
         }
     }
 
-    pub(crate) async fn create_room_with_id(
+    async fn create_room_with_id(
         &self,
         from: &Principal,
         room: RoomId,

@@ -19,8 +19,8 @@ pub struct Directory {
     /// Rate limit and burst size for one account's searches, per node and minute. Each page counts. 0
     /// disables the limit.
     pub searches_per_minute: u32,
-    /// Names of up to 20 rooms that each person joins once, at a login. The first person to log in founds
-    /// them as open rooms.
+    /// Names of up to 20 rooms that each person joins once, at a login. The nodes create them as open rooms
+    /// without a founder.
     pub default_rooms: Vec<String>,
     /// IDs of up to 20 existing open rooms that each person joins in the same way.
     pub default_room_ids: Vec<String>,

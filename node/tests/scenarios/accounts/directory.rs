@@ -278,7 +278,7 @@ async fn data_centers_agree_on_names_listings_and_the_default_room() {
             .await;
         founders.push(details.roommap.unwrap()[&room].founder.clone());
     }
-    assert_eq!(founders[0], founders[1]);
+    assert_eq!(founders, [None, None]);
 }
 
 #[tim_macros::scenario]
@@ -324,6 +324,28 @@ async fn each_person_joins_the_default_rooms_of_its_tenant_once() {
         dave.list(business::USER_ROOMS, "").await.len() == 2
     })
     .await;
+}
+
+#[tim_macros::scenario]
+async fn default_room_has_no_founder_until_an_administrator_appoints_one() {
+    let it = start(&format!("[directory]\n{GENERAL}")).await;
+    let mut alice = enter(it.cluster.port(0), "alice", "shop").await;
+    let room = only_room(&mut alice).await;
+    let mut bob = enter(it.cluster.port(0), "bob", "shop").await;
+    assert_eq!(only_room(&mut bob).await, room);
+    let path = format!("/rooms/{room}");
+    assert_eq!(it.get(0, &path).await.1.get("founder"), None);
+    let removal = format!("{path}/members/{}?by={}", bob.id, alice.id);
+    assert!(it.api("DELETE", &removal, Value::Null).await.0 >= 400);
+
+    it.must("PUT", &format!("{path}/banned/{}", alice.id), Value::Null)
+        .await;
+    it.must("PATCH", &path, json!({"founder": bob.id})).await;
+    let (_, found) = it.get(0, &path).await;
+    assert_eq!(
+        (&found["founder"], &found["members"]),
+        (&json!(bob.id), &json!(1))
+    );
 }
 
 #[tim_macros::scenario]

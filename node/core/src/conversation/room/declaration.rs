@@ -1,4 +1,4 @@
-//! Rooms that a backend has declared under its own name.
+//! Rooms that a backend has declared under its own name, and default rooms, whose name is their ID.
 //!
 //! Such a room is a [mirror](Room::is_mirror), so it has no founder from whom its tenant could follow. Its
 //! name and tenant are keys in the `extra` of its profile, which every version stores and replicates.
@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{Room, RoomProfile};
+use crate::feature::FeatureLevel;
 use crate::id::AccountId;
 use crate::tenant::Tenant;
 
@@ -46,6 +47,16 @@ impl Declaration {
 }
 
 impl Room {
+    /// The feature level from which every home applies [`Self::is_open_declared`].
+    pub const OPEN_DECLARED_LEVEL: FeatureLevel = FeatureLevel(8);
+
+    /// Returns whether accounts join and leave the room by themselves although it has no founder. Only a
+    /// default room is created so.
+    #[must_use]
+    pub fn is_open_declared(&self) -> bool {
+        !self.private && self.declaration().is_some()
+    }
+
     /// Returns the name and tenant of a declared room, even after its cancellation.
     #[must_use]
     pub fn declaration(&self) -> Option<Declaration> {

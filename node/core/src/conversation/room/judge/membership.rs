@@ -227,12 +227,16 @@ impl Operation<'_> {
 
     pub(super) fn ban(&self) -> Result<Step, Refusal> {
         self.above_target()?;
+        Ok(self.banned())
+    }
+
+    pub(super) fn banned(&self) -> Step {
         let row = self.row(self.target);
         let standing = Standing {
             room: Relation::Blocked,
             account: keeps_block(row.standing.account),
         };
-        Ok(self.part(row, standing, EntryKind::Unannounced, false))
+        self.part(row, standing, EntryKind::Unannounced, false)
     }
 
     pub(super) fn block(&self) -> Result<Step, Refusal> {
