@@ -37,9 +37,9 @@ pub(super) struct AccountOptions {
     /// The domain of the names. Default: the token's tenant, or else the default domain.
     domain: Option<String>,
     /// Takes over an account that a user has registered, or whose password has an unknown origin: removes its
-    /// password, devices, blocks and profile, ends its sessions and revokes its credentials. That also
-    /// applies to your own accounts from before feature level 8. Default: false, which refuses a registered
-    /// account.
+    /// password, devices, encryption keys, blocks and profile, ends its sessions and revokes its credentials.
+    /// That also applies to your own accounts from before feature level 8. Default: false, which refuses a
+    /// registered account.
     adopt: Option<bool>,
     /// With `adopt`, leaves the account's password and sessions valid. Set it only if you have verified that
     /// they are your user's. Default: false.

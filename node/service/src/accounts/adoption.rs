@@ -1,8 +1,6 @@
 //! Hands a self-registered account to the backend, at its explicit request.
 
-mod traces;
-
-use super::{Accounts, stamps};
+use super::{Accounts, stamps, traces};
 use crate::error::Error;
 use crate::withdrawal;
 use tim_catalogue::administration::ADOPTION_UNAVAILABLE;
@@ -54,7 +52,11 @@ impl Accounts {
             // Before the mark, so that a repeat after a failure does not skip them.
             self.links.unlink_where(id, &is_own).await?;
             withdrawal::withdraw_all_by(&self.runtime, id).await?;
-            traces::remove(self, id, is_registered).await?;
+            traces::remove(&self.profiles, id, is_registered).await?;
+            // Not after the mark, from which on the backend's messages arrive.
+            if is_registered {
+                traces::clear_history(&self.runtime, id).await?;
+            }
         }
         let adopt = |account: &mut Account| {
             if !is_adoptable(account) {
@@ -75,7 +77,7 @@ impl Accounts {
             self.endings.log_out(id, None).await;
             // A session may have added more before it ended.
             self.links.unlink_where(id, &is_own).await?;
-            traces::remove(self, id, is_registered).await?;
+            traces::remove(&self.profiles, id, is_registered).await?;
             self.jwt_logins.revocation.settle(id).await;
         }
         self.unconfirmed_changed.notify_one();

@@ -2,7 +2,7 @@
 
 use super::authenticated::Authenticated;
 use super::callback::Callback;
-use super::jwt::{self, Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens};
+use super::jwt::{self, Basis, Claims, Denied, Identity, IssuerAccounts, Issuers, Tokens};
 use super::jwt_revocation::{JwtRevocation, Standing, UNDATED};
 use super::passwords::flags;
 use super::requester::{LoginLimits, Secret};
@@ -151,7 +151,7 @@ impl JwtLogins {
         let Some(linkable) = self.linkable(tokens, identity) else {
             return Ok(self
                 .issuer_accounts
-                .open_for_jwt(tokens, &name, creates)
+                .open_for_jwt(tokens, &name, Basis::Name, creates)
                 .await?
                 .then_some(name.id));
         };
@@ -164,11 +164,19 @@ impl JwtLogins {
             let is_usable = self.links.admit_person(&account, &linkable, &person).await?
                 && self
                     .issuer_accounts
-                    .open_for_jwt(tokens, &account.clone().into(), creates)
+                    .open_for_jwt(
+                        tokens,
+                        &account.clone().into(),
+                        Basis::of_link(account == name.id),
+                        creates,
+                    )
                     .await?;
             return Ok(is_usable.then_some(account));
         }
-        let is_usable = self.issuer_accounts.open_for_jwt(tokens, &name, creates).await?
+        let is_usable = self
+            .issuer_accounts
+            .open_for_jwt(tokens, &name, Basis::Name, creates)
+            .await?
             && self.links.adopt(&name.id, &linkable).await?
             && self.links.admit_person(&name.id, &linkable, &person).await?;
         Ok(is_usable.then_some(name.id))

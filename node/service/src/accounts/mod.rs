@@ -28,6 +28,7 @@ pub mod replication;
 mod requester;
 pub(crate) mod shown_profile;
 pub(crate) mod stamps;
+mod traces;
 mod users;
 
 // Layer 2: proofs of identity.

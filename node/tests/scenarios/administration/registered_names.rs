@@ -5,13 +5,15 @@
 use crate::support::administered::Administered;
 use crate::support::backend::{self, api};
 use crate::support::datacenters::{Deployment, EAST, WEST};
-use crate::support::messenger::messenger_auth;
+use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::{Raw, auth, post};
 use crate::support::{TestCluster, eventually, http, operator};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tim_config::Role;
-use tim_wire::{Command, Encoding, TimAuth};
+use tim_wire::extension::{TimRequest, op};
+use tim_wire::structs::business;
+use tim_wire::{Command, Encoding, TimAuth, TimReq};
 
 const NULL: Value = Value::Null;
 /// The defaults, but anyone can register.
@@ -357,4 +359,100 @@ async fn open_room_becomes_private_from_level_8() {
         api(&it, "PATCH", &settings, json!({"private": true}), status).await;
         assert_eq!(api(&it, "GET", &room, NULL, 200).await["private"], status == 204);
     }
+}
+
+#[tim_macros::scenario]
+async fn real_user_inherits_no_keys_rooms_or_history() {
+    let mut it = Box::pin(backend::start(1, OPEN)).await;
+    let jwt = "[accounts.jwt]\nallow_registration = true\n";
+    it.cluster.extra = it.cluster.extra.replace("[accounts.jwt]\n", jwt);
+    it.cluster.terminate(0).await;
+    it.cluster.run_all().await;
+    api(&it, "PUT", "/accounts/name:shop", json!({}), 201).await;
+    let keys = |record: &'static str| TimRequest {
+        record: Some(record.into()),
+        vault: Some("vault".into()),
+        ..request(op::PUT_KEYS)
+    };
+    let create = async |founder: &str| {
+        let room = json!({"founder": founder, "topic": "Room", "private": false});
+        let created = api(&it, "POST", "/rooms", room, 201).await;
+        created["room"].as_str().unwrap().to_owned()
+    };
+    for (name, is_by_backend) in [("carol", true), ("dave", false)] {
+        let id = register(&it, name).await;
+        let phone = TimAuth {
+            extend: messenger_auth(name, Some("phone")).extend,
+            ..login(name)
+        };
+        let mut squatter = it.cluster.try_login(0, &phone).await.unwrap();
+        squatter.call(keys("theirs")).await;
+        let founded = create(&id).await;
+        let joined = create("name:shop").await;
+        let blocked = create("name:shop").await;
+        it.must("PUT", &format!("/rooms/{founded}/members/name:shop"), NULL)
+            .await;
+        it.must("PUT", &format!("/rooms/{joined}/members/{id}"), NULL)
+            .await;
+        let block = TimReq {
+            rtype: Some(business::BLOCK_ROOM),
+            node: Some(blocked.clone()),
+            ..TimReq::default()
+        };
+        squatter.accepted(Command::Business, &block).await;
+        let message = json!({"id": 1, "peer": id, "text": "earlier"});
+        api(&it, "POST", "/accounts/name:shop/messages", message, 201).await;
+
+        if is_by_backend {
+            api(
+                &it,
+                "PUT",
+                &format!("/accounts/name:{name}?adopt=true"),
+                json!({}),
+                200,
+            )
+            .await;
+        }
+        let mut owner = it.cluster.try_login(0, &backend::login(name, 60)).await.unwrap();
+        assert_eq!(owner.call(request(op::KEYS)).await.token, None, "{name}");
+        owner.call(keys("mine")).await;
+        let rooms = api(&it, "GET", &format!("/accounts/{id}/rooms"), NULL, 200)
+            .await
+            .to_string();
+        assert!(
+            !rooms.contains(&founded) && !rooms.contains(&joined),
+            "{name}: {rooms}"
+        );
+        it.must("PUT", &format!("/rooms/{blocked}/members/{id}"), NULL)
+            .await;
+        let history = api(
+            &it,
+            "GET",
+            &format!("/accounts/{id}/history/name:shop"),
+            NULL,
+            200,
+        )
+        .await;
+        assert!(!history.to_string().contains("earlier"), "{name}: {history}");
+    }
+}
+
+#[tim_macros::scenario]
+async fn older_account_keeps_its_data_when_it_moves_to_a_jwt() {
+    let mut it = Box::pin(backend::start(
+        1,
+        &format!("{OPEN}[upgrade]\nhold_feature_level = 7\n"),
+    ))
+    .await;
+    let jwt = "[accounts.jwt]\nallow_registration = true\n";
+    it.cluster.extra = it.cluster.extra.replace("[accounts.jwt]\n", jwt);
+    it.cluster.terminate(0).await;
+    it.cluster.run_all().await;
+    let profile = format!("/accounts/{}/profile", register(&it, "carol").await);
+    it.must("PATCH", &profile, json!({"nickname": "Carol"})).await;
+    it.cluster
+        .try_login(0, &backend::login("carol", 60))
+        .await
+        .unwrap();
+    assert_eq!(api(&it, "GET", &profile, NULL, 200).await["nickname"], "Carol");
 }

@@ -104,7 +104,7 @@ pub(crate) fn judge(
         RoomOperation::Kick => of.kick(),
         RoomOperation::Block => of.block(),
         RoomOperation::Ban => of.ban(),
-        RoomOperation::Leave => of.leave(),
+        RoomOperation::Leave => of.leave(submission.vouched),
         RoomOperation::Cancel => of.cancel(),
         RoomOperation::Modify => of.modify(submission),
     }

@@ -4,10 +4,13 @@ use super::{Claims, Identity, Issuers, Tokens, claim_text, refused};
 use crate::accounts::LoginName;
 use crate::accounts::endings::Endings;
 use crate::accounts::passwords::flags;
+use crate::accounts::profiles::Profiles;
 use crate::accounts::records::{self, Records};
+use crate::accounts::traces;
 use crate::accounts::users::Users;
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
+use crate::withdrawal;
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use tim_core::border::account::{CredentialChange, Provenance};
@@ -68,6 +71,23 @@ impl Tokens {
     }
 }
 
+/// What connects an issuer's user with an account.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::accounts) enum Basis {
+    /// Only its name, which someone else may have registered.
+    Name,
+    /// Only a link, which its creator may have added. That does not make the name theirs.
+    Link,
+    /// Both, so its creator is the name's owner.
+    NameAndLink,
+}
+
+impl Basis {
+    pub(in crate::accounts) fn of_link(has_name: bool) -> Self {
+        if has_name { Self::NameAndLink } else { Self::Link }
+    }
+}
+
 /// Opens the accounts of users whom an issuer or a sign-on provider has identified.
 #[derive(Debug)]
 pub(in crate::accounts) struct IssuerAccounts {
@@ -76,6 +96,7 @@ pub(in crate::accounts) struct IssuerAccounts {
     pub(in crate::accounts) issuers: Arc<Issuers>,
     pub(in crate::accounts) endings: Arc<Endings>,
     pub(in crate::accounts) records: Arc<Records>,
+    pub(in crate::accounts) profiles: Arc<Profiles>,
 }
 
 impl IssuerAccounts {
@@ -85,12 +106,13 @@ impl IssuerAccounts {
         &self,
         tokens: &Tokens,
         name: &LoginName,
+        basis: Basis,
         creates: bool,
     ) -> Result<bool, Error> {
         // Names in different domains can have the same ID, so the account's own tenant counts too.
         Ok(self.is_served_by(tokens, &name.id, false).await?
             && self
-                .open_account(name, creates, tokens.config.keep_passwords)
+                .open_account(name, basis, creates, tokens.config.keep_passwords)
                 .await?
             && self.is_served_by(tokens, &name.id, true).await?)
     }
@@ -113,6 +135,7 @@ impl IssuerAccounts {
     pub(in crate::accounts) async fn open_account(
         &self,
         name: &LoginName,
+        basis: Basis,
         creates: bool,
         keep: bool,
     ) -> Result<bool, Error> {
@@ -150,10 +173,21 @@ impl IssuerAccounts {
             refused("the account ID belongs to another name; see PUT /api/v1/accounts/{account}/name");
             return Ok(false);
         }
-        if has_passwords
-            && found.is_some_and(|found| flags::after_jwt_login(&found.password_hash, keep).is_some())
-        {
+        let Some((changes_lock, is_adoptable)) = found.filter(|_| has_passwords).map(|found| {
+            let changes_lock = flags::after_jwt_login(&found.password_hash, keep).is_some();
+            let is_locked = !keep && (changes_lock || flags::is_disabled(&found.password_hash));
+            (
+                changes_lock,
+                is_locked && found.provenance == Provenance::Registration,
+            )
+        }) else {
+            return Ok(true);
+        };
+        if changes_lock {
             update_lock(self, account, keep).await?;
+        }
+        if is_adoptable && basis != Basis::Link {
+            take_over(self, account, basis).await?;
         }
         Ok(true)
     }
@@ -179,6 +213,32 @@ impl IssuerAccounts {
     }
 }
 
+/// Adopts a self-registered account whose password is locked. The mark comes last, so that the next login
+/// continues after a failure. An account from before feature level 8 never comes here, and keeps its data.
+#[crate::boxed]
+async fn take_over(issuer_accounts: &IssuerAccounts, account: &AccountId, basis: Basis) -> Result<(), Error> {
+    let runtime = &issuer_accounts.runtime;
+    if basis == Basis::Name {
+        // Its creator may have logged in through a link since the lock.
+        issuer_accounts.endings.log_out(account, None).await;
+        withdrawal::withdraw_all_by(runtime, account).await?;
+        traces::remove(&issuer_accounts.profiles, account, true).await?;
+        traces::clear_history(runtime, account).await?;
+    }
+    let mark = |account: &mut Account| {
+        let is_registered = account.provenance == Provenance::Registration;
+        if is_registered {
+            account.provenance = Provenance::Adopted;
+        }
+        is_registered
+    };
+    runtime
+        .databases
+        .change_account_as(account, CredentialChange::Lock, &mark)
+        .await?;
+    Ok(())
+}
+
 /// Locks the password and ends the sessions that may have used it, or unlocks it if passwords are kept.
 #[crate::boxed]
 async fn update_lock(
@@ -192,9 +252,6 @@ async fn update_lock(
         };
         account.password_hash = updated;
         if !keep_passwords {
-            if account.provenance == Provenance::Registration {
-                account.provenance = Provenance::Adopted;
-            }
             account.revoke_access(clock::wall_ms());
         }
         true

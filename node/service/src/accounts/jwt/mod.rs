@@ -7,7 +7,7 @@ mod keys;
 mod verify;
 
 use crate::outgoing::Outgoing;
-pub(super) use account::{IssuerAccounts, login_name};
+pub(super) use account::{Basis, IssuerAccounts, login_name};
 pub(crate) use claims::{Claims, Unverified, claim_text, claim_time, missing_claim};
 pub(super) use issuers::Issuers;
 use keys::{KeySet, Known, Need, Store};

@@ -132,10 +132,19 @@ impl Links {
         // The account exists, so an undecided provider admits it too.
         let creates = provider.config.create_accounts != Some(false);
         let keeps_passwords = self.issuer_accounts.keeps_passwords(&identity.domain);
+        let has_name = self
+            .candidates(provider, identity)
+            .iter()
+            .any(|name| name.id == account);
         if known.is_some()
             && !self
                 .issuer_accounts
-                .open_account(&account.clone().into(), creates, keeps_passwords)
+                .open_account(
+                    &account.clone().into(),
+                    jwt::Basis::of_link(has_name),
+                    creates,
+                    keeps_passwords,
+                )
                 .await?
         {
             return Err(no_account(provider));
@@ -181,10 +190,14 @@ impl Links {
             }
             let creates = config.creates_accounts() || (config.is_undecided() && access.is_some());
             let is_usable = match self.issuers.of(&config.tenant).filter(|_| provider.jwt.is_some()) {
-                Some(tokens) => self.issuer_accounts.open_for_jwt(tokens, &name, creates).await?,
+                Some(tokens) => {
+                    self.issuer_accounts
+                        .open_for_jwt(tokens, &name, jwt::Basis::Name, creates)
+                        .await?
+                }
                 None => {
                     self.issuer_accounts
-                        .open_account(&name, creates, keeps_passwords)
+                        .open_account(&name, jwt::Basis::Name, creates, keeps_passwords)
                         .await?
                 }
             };

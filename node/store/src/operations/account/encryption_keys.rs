@@ -1,4 +1,6 @@
 //! An account's end-to-end encryption keys: one row in its partition. Writers lock the account's row first.
+//!
+//! An empty record, which no client can store, marks removed keys. Only replication reads it.
 
 use bytes::Bytes;
 use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate, KeysVersion};
@@ -60,7 +62,8 @@ pub async fn keys(
     database
         .read(async |transaction| {
             transaction.admit_one(id.as_bytes(), epoch, Access::Read).await?;
-            keys_in(transaction, id).await
+            let keys = keys_in(transaction, id).await?;
+            Ok(keys.filter(|keys| !keys.record.is_empty()))
         })
         .await
 }
@@ -77,12 +80,8 @@ pub async fn key_records(
                 .admit_rows(wanted, &ACCOUNT_KEYS, "t.record", "")
                 .await?;
             for (index, record) in rows {
-                found[index] = Ok(Some(key_bytes(
-                    database,
-                    "record",
-                    &wanted[index].keys[0],
-                    record,
-                )?));
+                let record = key_bytes(database, "record", &wanted[index].keys[0], record)?;
+                found[index] = Ok(Some(record).filter(|record| !record.is_empty()));
             }
             Ok(found)
         })
@@ -239,6 +238,11 @@ async fn put_keys_in(
     let before = keys_row(transaction, id, lock).await?;
     let current = before.as_ref().map(|row| row.keys.version);
     let current = current.filter(|version| *version != KeysVersion::CACHED);
+    let mut update = update.clone();
+    // First keys replace removed ones, and must outrank them in a merge.
+    if update.token.is_none() && before.as_ref().is_some_and(|row| row.keys.record.is_empty()) {
+        update.token = current.as_ref().map(KeysVersion::token);
+    }
     let Ok(version) = update.apply(current) else {
         return Ok(PutKeys::StaleToken);
     };
@@ -247,8 +251,8 @@ async fn put_keys_in(
         rekey_pending |= update.rekey;
         let keys = AccountKeys {
             version,
-            record: update.record.clone(),
-            vault: update.vault.clone(),
+            record: update.record,
+            vault: update.vault,
         };
         let row_version = before.map_or(1, |row| row.version + 1);
         write_keys(transaction, id, &keys, rekey_pending, row_version).await?;

@@ -249,10 +249,12 @@ impl Operation<'_> {
         Ok(self.part(row, standing, EntryKind::Unannounced, false))
     }
 
-    pub(super) fn leave(&self) -> Result<Step, Refusal> {
+    pub(super) fn leave(&self, lifts_block: bool) -> Result<Step, Refusal> {
         self.not_founder()?;
         let row = self.row(self.sender);
-        if row.standing.account != Relation::Added && !row.standing.is_invited() {
+        let is_pending = row.standing.account == Relation::Added || row.standing.is_invited();
+        let ends_block = lifts_block && row.standing.has_blocked();
+        if !is_pending && !ends_block {
             return Err(Refusal::NothingPending);
         }
         let standing = Standing {

@@ -1,28 +1,34 @@
 //! Removes what an adopted account's creator has set, so that it does not affect the backend's user.
 
-use crate::accounts::Accounts;
+mod conversations;
+
 use crate::accounts::device_lists::{log_out_removed, remove_derived};
+use crate::accounts::profiles::Profiles;
 use crate::command::Body;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::principal::Principal;
 use bytes::Bytes;
+pub(super) use conversations::clear_history;
 use std::collections::BTreeSet;
-use tim_catalogue::{Report, node};
+use tim_catalogue::Report;
+use tim_core::account_keys::KeysUpdate;
 use tim_core::border::account::profile::{self, Attested};
-use tim_core::conversation::{Operation, Refusal, Relation, Side};
+use tim_core::conversation::{Operation, Relation, Side};
 use tim_core::device::DeviceList;
 use tim_core::id::{AccountId, DeviceClass};
-use tim_core::submit::Outcome;
 use tim_node_runtime::{Runtime, clock};
+use tim_store::PutKeys;
 use tim_wire::{Encoding, TimUserBean, WireStruct as _};
 
-/// Removes an account's devices, blocks and profile. Its friends go only if it `is_registered`, because the
-/// backend may have added those of an older account. Safe to repeat.
+/// Removes an account's devices, keys, blocks, mutes and profile. Its friends and rooms go only if it
+/// `is_registered`, because the backend may have added those of an older account. Safe to repeat.
 #[crate::boxed]
-pub(super) async fn remove(accounts: &Accounts, id: &AccountId, is_registered: bool) -> Result<(), Error> {
-    let runtime = &accounts.runtime;
+pub(super) async fn remove(profiles: &Profiles, id: &AccountId, is_registered: bool) -> Result<(), Error> {
+    let runtime = &profiles.runtime;
     remove_devices(runtime, id).await?;
+    remove_keys(runtime, id).await?;
+    conversations::reset(runtime, id, is_registered).await?;
     let known = runtime.databases.acquaintances(id).await?;
     let peers = Vec::from_iter(known.into_iter().map(|known| known.account));
     let relations = runtime.databases.relations_with(id, &peers).await?;
@@ -32,7 +38,28 @@ pub(super) async fn remove(accounts: &Accounts, id: &AccountId, is_registered: b
             end_relation(runtime, id, peer).await?;
         }
     }
-    clear_profile(accounts, id).await
+    clear_profile(profiles, id).await
+}
+
+/// An empty record stands for no keys, and replaces them in other data centres too. A background job starts
+/// the new key epochs.
+#[crate::boxed]
+async fn remove_keys(runtime: &Runtime, id: &AccountId) -> Result<(), Error> {
+    let Some(keys) = runtime.databases.account_keys(id).await? else {
+        return Ok(());
+    };
+    let removal = KeysUpdate {
+        token: Some(keys.version.token()),
+        record: Bytes::new(),
+        vault: Bytes::new(),
+        rekey: true,
+    };
+    match runtime.databases.put_account_keys(id, &removal).await? {
+        PutKeys::Stored { .. } | PutKeys::NoAccount => Ok(()),
+        PutKeys::StaleToken => Err(Error::overloaded(
+            "the adopted account's keys have just changed; repeat the request",
+        )),
+    }
 }
 
 #[crate::boxed]
@@ -59,20 +86,13 @@ async fn end_relation(runtime: &Runtime, id: &AccountId, peer: AccountId) -> Res
     let Draft { mut submission, .. } = Draft::direct(&from, peer, Operation::RemoveFriend, body);
     // Only a friend gets a notice.
     submission.vouched = true;
-    match runtime.engine.tell(submission).await {
-        Some(Outcome::Refused(Refusal::DiskFull) | Outcome::Busy) | None => Err(Report::new(
-            &node::OVERLOADED,
-            "a block or a friend of the adopted account could not be removed",
-        )),
-        // A refusal means that the relation has ended in another way.
-        Some(Outcome::Stored { .. } | Outcome::Refused(_)) => Ok(()),
-    }
+    conversations::submit(runtime, submission).await
 }
 
 /// A stored field cannot be removed, so each one that is set becomes empty.
 #[crate::boxed]
-async fn clear_profile(accounts: &Accounts, id: &AccountId) -> Result<(), Error> {
-    let Some(account) = accounts.runtime.databases.find_account(id).await? else {
+async fn clear_profile(profiles: &Profiles, id: &AccountId) -> Result<(), Error> {
+    let Some(account) = profiles.runtime.databases.find_account(id).await? else {
         return Ok(());
     };
     let stored = Bytes::copy_from_slice(&account.profile);
@@ -93,11 +113,11 @@ async fn clear_profile(accounts: &Accounts, id: &AccountId) -> Result<(), Error>
     };
     if empty != TimUserBean::default() {
         let given = empty.encode_payload(Encoding::Thrift);
-        accounts.profiles.update(id, &given).await?;
+        profiles.update(id, &given).await?;
     }
     if profile::is_unlisted(&stored) {
         let listed = profile::listing(false);
-        accounts.profiles.update(id, &listed).await?;
+        profiles.update(id, &listed).await?;
     }
     Ok(())
 }

@@ -1,0 +1,145 @@
+//! What an adopted account's creator has set in its rooms and direct conversations.
+
+use crate::chat::Visibility;
+use crate::command::Body;
+use crate::draft::Draft;
+use crate::names::default_room_ids;
+use crate::principal::Principal;
+use tim_catalogue::{Report, node};
+use tim_core::conversation::{
+    Entry, MemberStateChange, Refusal, Room, RoomBody as _, RoomChange, RoomOperation, Standing, Submission,
+};
+use tim_core::id::{AccountId, ContentHash, ConversationId, RoomId};
+use tim_core::inbox::HistoryRange;
+use tim_core::submit::Outcome;
+use tim_node_runtime::Runtime;
+use tim_store::{Listed, MemberStateId};
+
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Unmutes and unpins an account's conversations, and lifts its blocks of rooms. If it `leaves_rooms`, it
+/// stays only in declared and default rooms, which the other party has not chosen.
+#[crate::boxed]
+pub(super) async fn reset(runtime: &Runtime, id: &AccountId, leaves_rooms: bool) -> Result<(), Report> {
+    let databases = &runtime.databases;
+    let tenant = databases.recorded_tenant(id).await?.unwrap_or_default();
+    let directory = runtime.config.directory_of(tenant.as_str());
+    let mut default_rooms = Vec::new();
+    for name in &directory.default_rooms {
+        default_rooms.extend(default_room_ids(runtime, name, &tenant));
+    }
+    default_rooms.extend(
+        directory
+            .default_room_ids
+            .iter()
+            .filter_map(|room| RoomId::new(room.as_str()).ok()),
+    );
+    for listed in databases.listed(id).await? {
+        let change = MemberStateChange {
+            pinned: Some(false),
+            muted: Some(false),
+            marked_unread: Some(false),
+            ..MemberStateChange::default()
+        };
+        change_state(runtime, id, listed.conversation, change).await?;
+        if let Listed::Room(room) = &listed.what
+            && let Some(room) = databases.room(room).await?
+            && let Some(row) = databases.room_member(&room.id, id).await?
+        {
+            let is_chosen = room.founder().is_some() && !default_rooms.contains(&room.id);
+            if row.standing.has_blocked() || (leaves_rooms && is_chosen) {
+                leave(runtime, id, &room).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Clears and hides an account's direct conversations. Their peers keep the messages.
+#[crate::boxed]
+pub(in crate::accounts) async fn clear_history(runtime: &Runtime, id: &AccountId) -> Result<(), Report> {
+    let databases = &runtime.databases;
+    let all = Visibility::all();
+    for listed in databases.listed(id).await? {
+        if matches!(listed.what, Listed::Room(_)) {
+            continue;
+        }
+        let newest = HistoryRange::up_to(None);
+        let (page, _) = databases
+            .visible_history(&listed.conversation, &all, newest, 1, PAGE_BYTES)
+            .await?;
+        if let Some(mid) = page.first().map(Entry::mid) {
+            let change = MemberStateChange {
+                clear: Some(mid),
+                hide: Some(mid),
+                ..MemberStateChange::default()
+            };
+            change_state(runtime, id, listed.conversation, change).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn change_state(
+    runtime: &Runtime,
+    account: &AccountId,
+    conversation: ConversationId,
+    change: MemberStateChange,
+) -> Result<(), Report> {
+    let id = MemberStateId {
+        conversation,
+        account: account.clone(),
+    };
+    runtime.databases.change_member_state(id, change).await.map(drop)
+}
+
+/// A founder first hands the room over, or ends it if it is alone. An encrypted room refuses the hand-over.
+#[crate::boxed]
+async fn leave(runtime: &Runtime, id: &AccountId, room: &Room) -> Result<(), Report> {
+    let from = Principal::administered(id.clone(), None);
+    let request = |operation, sealed| {
+        let draft = Draft::in_room(&from, (room.id.clone(), id.clone()), operation, sealed);
+        draft.marked_for(&from).submission
+    };
+    let mut operation = RoomOperation::Leave;
+    if room.founder == *id {
+        let members = runtime
+            .databases
+            .stored_room_accounts(&room.id, &[Standing::MEMBER])
+            .await?;
+        let successor = room
+            .managers
+            .iter()
+            .chain(&members)
+            .find(|one| *one != id)
+            .cloned();
+        if successor.is_some() {
+            let change = RoomChange {
+                founder: successor,
+                ..RoomChange::default()
+            };
+            let sealed = (change.to_body(), ContentHash::default());
+            submit(runtime, request(RoomOperation::Modify, sealed)).await?;
+        } else {
+            operation = RoomOperation::Cancel;
+        }
+    }
+    let notice = Body::notice(String::new(), Some(&room.id)).seal(&from, Some(id), None);
+    let mut submission = request(operation, notice);
+    // Leaving then also lifts a block.
+    submission.vouched = true;
+    submit(runtime, submission).await
+}
+
+/// Fails only if a repeat could succeed.
+#[crate::boxed]
+pub(super) async fn submit(runtime: &Runtime, submission: Submission) -> Result<(), Report> {
+    match runtime.engine.tell(submission).await {
+        Some(Outcome::Refused(Refusal::DiskFull) | Outcome::Busy) | None => Err(Report::new(
+            &node::OVERLOADED,
+            "a block, a friend or a room of the adopted account could not be removed",
+        )),
+        // Usually a refusal means that the relation has ended in another way.
+        Some(Outcome::Stored { .. } | Outcome::Refused(_)) => Ok(()),
+    }
+}
