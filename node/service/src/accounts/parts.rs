@@ -142,7 +142,6 @@ impl Accounts {
             issuers: Arc::clone(&issuers),
             endings: Arc::clone(&endings),
             records: Arc::clone(&records),
-            profiles: Arc::clone(&profiles),
         });
         let providers = Arc::new(Providers::new(runtime, &password_tags));
         let links = Arc::new(Links {

@@ -379,71 +379,54 @@ async fn real_user_inherits_no_keys_rooms_or_history() {
         let created = api(&it, "POST", "/rooms", room, 201).await;
         created["room"].as_str().unwrap().to_owned()
     };
-    for (name, is_by_backend) in [("carol", true), ("dave", false)] {
-        let id = register(&it, name).await;
-        let phone = TimAuth {
-            extend: messenger_auth(name, Some("phone")).extend,
-            ..login(name)
-        };
-        let mut squatter = it.cluster.try_login(0, &phone).await.unwrap();
-        squatter.call(keys("theirs")).await;
-        let founded = create(&id).await;
-        let joined = create("name:shop").await;
-        let blocked = create("name:shop").await;
-        it.must("PUT", &format!("/rooms/{founded}/members/name:shop"), NULL)
-            .await;
-        it.must("PUT", &format!("/rooms/{joined}/members/{id}"), NULL)
-            .await;
-        let block = TimReq {
-            rtype: Some(business::BLOCK_ROOM),
-            node: Some(blocked.clone()),
-            ..TimReq::default()
-        };
-        squatter.accepted(Command::Business, &block).await;
-        let message = json!({"id": 1, "peer": id, "text": "earlier"});
-        api(&it, "POST", "/accounts/name:shop/messages", message, 201).await;
-
-        if is_by_backend {
-            api(
-                &it,
-                "PUT",
-                &format!("/accounts/name:{name}?adopt=true"),
-                json!({}),
-                200,
-            )
-            .await;
-        }
-        let mut owner = it.cluster.try_login(0, &backend::login(name, 60)).await.unwrap();
-        assert_eq!(owner.call(request(op::KEYS)).await.token, None, "{name}");
-        owner.call(keys("mine")).await;
-        let rooms = api(&it, "GET", &format!("/accounts/{id}/rooms"), NULL, 200)
-            .await
-            .to_string();
-        assert!(
-            !rooms.contains(&founded) && !rooms.contains(&joined),
-            "{name}: {rooms}"
-        );
-        it.must("PUT", &format!("/rooms/{blocked}/members/{id}"), NULL)
-            .await;
-        let history = api(
-            &it,
-            "GET",
-            &format!("/accounts/{id}/history/name:shop"),
-            NULL,
-            200,
-        )
+    let name = "carol";
+    let id = register(&it, name).await;
+    let phone = TimAuth {
+        extend: messenger_auth(name, Some("phone")).extend,
+        ..login(name)
+    };
+    let mut squatter = it.cluster.try_login(0, &phone).await.unwrap();
+    squatter.call(keys("theirs")).await;
+    let founded = create(&id).await;
+    let joined = create("name:shop").await;
+    let blocked = create("name:shop").await;
+    it.must("PUT", &format!("/rooms/{founded}/members/name:shop"), NULL)
         .await;
-        assert!(!history.to_string().contains("earlier"), "{name}: {history}");
-    }
+    it.must("PUT", &format!("/rooms/{joined}/members/{id}"), NULL)
+        .await;
+    let block = TimReq {
+        rtype: Some(business::BLOCK_ROOM),
+        node: Some(blocked.clone()),
+        ..TimReq::default()
+    };
+    squatter.accepted(Command::Business, &block).await;
+    let message = json!({"id": 1, "peer": id, "text": "earlier"});
+    api(&it, "POST", "/accounts/name:shop/messages", message, 201).await;
+
+    api(&it, "PUT", "/accounts/name:carol?adopt=true", json!({}), 200).await;
+    let mut owner = it.cluster.try_login(0, &backend::login(name, 60)).await.unwrap();
+    assert_eq!(owner.call(request(op::KEYS)).await.token, None);
+    owner.call(keys("mine")).await;
+    let rooms = api(&it, "GET", &format!("/accounts/{id}/rooms"), NULL, 200)
+        .await
+        .to_string();
+    assert!(!rooms.contains(&founded) && !rooms.contains(&joined), "{rooms}");
+    it.must("PUT", &format!("/rooms/{blocked}/members/{id}"), NULL)
+        .await;
+    let history = api(
+        &it,
+        "GET",
+        &format!("/accounts/{id}/history/name:shop"),
+        NULL,
+        200,
+    )
+    .await;
+    assert!(!history.to_string().contains("earlier"), "{history}");
 }
 
 #[tim_macros::scenario]
-async fn older_account_keeps_its_data_when_it_moves_to_a_jwt() {
-    let mut it = Box::pin(backend::start(
-        1,
-        &format!("{OPEN}[upgrade]\nhold_feature_level = 7\n"),
-    ))
-    .await;
+async fn registered_account_keeps_its_data_when_it_moves_to_a_jwt() {
+    let mut it = Box::pin(backend::start(1, OPEN)).await;
     let jwt = "[accounts.jwt]\nallow_registration = true\n";
     it.cluster.extra = it.cluster.extra.replace("[accounts.jwt]\n", jwt);
     it.cluster.terminate(0).await;

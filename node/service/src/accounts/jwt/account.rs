@@ -4,9 +4,7 @@ use super::{Claims, Identity, Issuers, Tokens, claim_text, refused};
 use crate::accounts::LoginName;
 use crate::accounts::endings::Endings;
 use crate::accounts::passwords::flags;
-use crate::accounts::profiles::Profiles;
 use crate::accounts::records::{self, Records};
-use crate::accounts::traces;
 use crate::accounts::users::Users;
 use crate::error::Error;
 use crate::tenants::settings::tenant_of;
@@ -96,7 +94,6 @@ pub(in crate::accounts) struct IssuerAccounts {
     pub(in crate::accounts) issuers: Arc<Issuers>,
     pub(in crate::accounts) endings: Arc<Endings>,
     pub(in crate::accounts) records: Arc<Records>,
-    pub(in crate::accounts) profiles: Arc<Profiles>,
 }
 
 impl IssuerAccounts {
@@ -214,7 +211,7 @@ impl IssuerAccounts {
 }
 
 /// Adopts a self-registered account whose password is locked. The mark comes last, so that the next login
-/// continues after a failure. An account from before feature level 8 never comes here, and keeps its data.
+/// continues after a failure. It erases nothing, because the same person may have registered it.
 #[crate::boxed]
 async fn take_over(issuer_accounts: &IssuerAccounts, account: &AccountId, basis: Basis) -> Result<(), Error> {
     let runtime = &issuer_accounts.runtime;
@@ -222,8 +219,6 @@ async fn take_over(issuer_accounts: &IssuerAccounts, account: &AccountId, basis:
         // Its creator may have logged in through a link since the lock.
         issuer_accounts.endings.log_out(account, None).await;
         withdrawal::withdraw_all_by(runtime, account).await?;
-        traces::remove(&issuer_accounts.profiles, account, true).await?;
-        traces::clear_history(runtime, account).await?;
     }
     let mark = |account: &mut Account| {
         let is_registered = account.provenance == Provenance::Registration;
