@@ -252,7 +252,6 @@ async fn collect(node: &Layers) -> ClusterOverview {
         balance: node.balancing.status(),
         data_center: data_center.map(|handle| data_centers::overview(handle, peers)),
         advice: advice(&replies),
-        advice_if_exposed: Vec::new(),
         rewind: latest_rewind.and_then(rewind_overview),
     }
 }

@@ -74,8 +74,6 @@ pub struct ClusterOverview {
     pub data_center: Option<DataCenterOverview>,
     /// The settings that weaken a default, and the findings that need a decision.
     pub advice: Vec<Diagnosis>,
-    /// Always empty, because `advice` lists everything.
-    pub advice_if_exposed: Vec<Diagnosis>,
     /// The latest rewind that any node knows. Null after a week, if it is repaired and confirmed.
     pub rewind: Option<RewindOverview>,
 }

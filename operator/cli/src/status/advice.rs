@@ -13,8 +13,6 @@ const INDENT: usize = 12;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExposureRow {
-    /// Always empty, because the advice applies to every cluster.
-    pub exposed_by: String,
     /// The settings that weaken a default, and the findings that need a decision.
     pub advice: Vec<AdviceRow>,
 }
@@ -48,10 +46,7 @@ pub(super) fn row(observation: &Observation) -> Option<ExposureRow> {
             advice.push(row);
         }
     }
-    Some(ExposureRow {
-        exposed_by: String::new(),
-        advice,
-    })
+    Some(ExposureRow { advice })
 }
 
 pub(super) fn lines(row: &ExposureRow) -> Vec<String> {

@@ -63,7 +63,6 @@ impl<'a> AdviceSource<'a> {
             remedy: one.remedy.unwrap_or_default(),
         });
         status.exposure = Some(ExposureRow {
-            exposed_by: String::new(),
             advice: rows.collect(),
         });
         Ok(())
