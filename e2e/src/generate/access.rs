@@ -106,8 +106,7 @@ fn write_path(path: WritePath) -> String {
     let hook = match rules.hook {
         Hook::Seen => "sees it".to_owned(),
         Hook::NoText => "no text to see".to_owned(),
-        Hook::Unseen => "no; see `accounts.allow_unmoderated_content`".to_owned(),
-        Hook::UnseenMessage => "no; see `accounts.allow_unmoderated_messages`".to_owned(),
+        Hook::Unseen => "no; see `accounts.allow_unmoderated_messages`".to_owned(),
         Hook::OwnSetting(key) => format!("no; see `{key}`"),
     };
     format!(

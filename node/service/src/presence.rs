@@ -13,6 +13,7 @@ use crate::error::Error;
 use crate::network::Addresses;
 use crate::policy::WritePath;
 use crate::principal::Principal;
+use crate::send::SendPath;
 use colleagues::Colleagues;
 use feed::PresenceFeed;
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub struct Presence {
     accounts: Arc<Accounts>,
     access: Arc<AccessControl>,
     addresses: Arc<Addresses>,
+    send_path: Arc<SendPath>,
     pub feed: Arc<PresenceFeed>,
     pub(crate) colleagues: Colleagues,
 }
@@ -52,12 +54,14 @@ impl Presence {
         accounts: &Arc<Accounts>,
         access: &Arc<AccessControl>,
         addresses: &Arc<Addresses>,
+        send_path: &Arc<SendPath>,
     ) -> Self {
         Self {
             runtime: Arc::clone(runtime),
             accounts: Arc::clone(accounts),
             access: Arc::clone(access),
             addresses: Arc::clone(addresses),
+            send_path: Arc::clone(send_path),
             colleagues: Colleagues::new(runtime, accounts, access),
             feed: Arc::new(PresenceFeed::new(Arc::clone(runtime))),
         }
@@ -112,17 +116,20 @@ impl Presence {
     #[crate::boxed]
     async fn check_text(&self, from: &Principal, presence: &mut TimPresence) -> Result<bool, Error> {
         let access = &self.access;
-        let allowed = match access.require_editable(from, ProfileField::Status) {
-            Ok(()) => access.require_moderation(from, WritePath::PresenceText).await,
-            refused => refused,
-        };
+        let allowed = access.require_editable(from, ProfileField::Status);
         let has_text = presence.status.as_ref().is_some_and(|status| !status.is_empty())
             || presence.extend.as_ref().is_some_and(|extend| !extend.is_empty())
             || presence.extra.as_ref().is_some_and(|extra| !extra.is_empty());
         if has_text {
-            return allowed.map(|()| true);
+            allowed?;
+            self.send_path.moderate_presence(from, presence).await?;
+            return Ok(true);
         }
-        if allowed.is_err() || access.limits_reach_of(from) {
+        let needs_moderation = access
+            .require_moderation(from, WritePath::Transient)
+            .await
+            .is_err();
+        if allowed.is_err() || needs_moderation || access.limits_reach_of(from) {
             presence.from_tid = Some(Tid {
                 termtyp: from.address.termtyp,
                 ..Tid::of(from.account.as_str())

@@ -91,7 +91,7 @@ impl Service {
             default_rooms: Arc::new(DefaultRooms::new(&runtime, &send_path)),
             history: History::new(&runtime, &accounts, &access),
             search: Search::new(&runtime, &access, &lists),
-            presence: Presence::new(&runtime, &accounts, &access, &addresses),
+            presence: Presence::new(&runtime, &accounts, &access, &addresses, &send_path),
             events: Events::new(&runtime, &access, &addresses, &send_path.audiences),
             push: Arc::new(push.in_network(network.clone())),
             throttle: Arc::new(Throttle::new(&runtime.config)),

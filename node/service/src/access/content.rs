@@ -22,23 +22,17 @@ impl AccessControl {
     /// Refuses a path that would bypass the sender's send hook, unless a setting allows that.
     pub(crate) async fn require_moderation(&self, from: &Principal, path: WritePath) -> Result<(), Error> {
         let rules = path.rules();
-        let accounts = &self.runtime.config.accounts;
-        let (is_allowed, setting) = match rules.hook {
-            Hook::Unseen => (
-                accounts.allow_unmoderated_content,
-                "accounts.allow_unmoderated_content",
-            ),
-            Hook::UnseenMessage => (
-                accounts.allow_unmoderated_messages,
-                "accounts.allow_unmoderated_messages",
-            ),
-            Hook::Seen | Hook::NoText | Hook::OwnSetting(_) => return Ok(()),
-        };
+        let is_allowed =
+            rules.hook != Hook::Unseen || self.runtime.config.accounts.allow_unmoderated_messages;
         if is_allowed || !is_user(from) || !self.has_send_hook(from).await? {
             return Ok(());
         }
         let action = format!("send content that the send hook does not see: {}", rules.name);
-        Err(refused(&action, setting, "send an ordinary message"))
+        Err(refused(
+            &action,
+            "accounts.allow_unmoderated_messages",
+            "send an ordinary message",
+        ))
     }
 
     /// Returns whether a send hook sees a principal's messages.

@@ -5,7 +5,7 @@
 //! the table.
 
 use Ending::{Ban, Block, Closing, Mute, Removal};
-use Hook::{NoText, OwnSetting, Seen, Unseen, UnseenMessage};
+use Hook::{NoText, OwnSetting, Seen, Unseen};
 use tim_wire::Command;
 
 /// A way in which a user's right to write ends.
@@ -32,10 +32,8 @@ pub enum Hook {
     Seen,
     /// The user chooses no text.
     NoText,
-    /// While a hook is configured, the path needs `accounts.allow_unmoderated_content`.
-    Unseen,
     /// While a hook is configured, the path needs `accounts.allow_unmoderated_messages`.
-    UnseenMessage,
+    Unseen,
     /// The hook does not read it, and this key or section turns the path on and off.
     OwnSetting(&'static str),
 }
@@ -79,18 +77,18 @@ write_paths! {
     Edit: "edit", Ending::ALL, Seen;
     Reaction: "reaction", Ending::ALL, Seen;
     Streamed: "streamed message", Ending::ALL, Seen;
-    Transient: "transient message or big data", Ending::ALL, UnseenMessage;
+    Transient: "transient message or big data", Ending::ALL, Unseen;
     Typing: "typing", Ending::ALL, NoText;
     Upload: "attachment", Ending::ALL, OwnSetting("attachments");
     Forward: "forwarded attachment", Ending::ALL, OwnSetting("attachments");
     Pin: "pin", Ending::ALL, NoText;
     Grants: "keys of an encrypted conversation", Ending::ALL, ENCRYPTION;
     MemberList: "signed member list", &[Mute, Closing], ENCRYPTION;
-    RoomDetails: "topic and other details of a room", &[Mute, Closing, Removal, Ban], Unseen;
+    RoomDetails: "topic and other details of a room", &[Mute, Closing, Removal, Ban], Seen;
     MembershipNote: "note with an invitation, rejection or removal", Ending::ALL, Seen;
     JoinNote: "note with a join request", &[Mute, Closing, Ban, Block], Seen;
     FriendNote: "note with a friend request", &[Block], Seen;
-    PresenceText: "text of a presence", &[Block], Unseen;
+    PresenceText: "text of a presence", &[Block], Seen;
     Profile: "profile", &[], OwnSetting("accounts.editable_profile_fields");
     KeyRecord: "public keys", &[], ENCRYPTION;
     LiveStream: "data of a virtual room", &[], OwnSetting("sessions.commands_off");

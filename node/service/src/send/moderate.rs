@@ -9,18 +9,19 @@ use crate::command::{Body, Command};
 use crate::content::allow_list;
 use crate::draft::Draft;
 use crate::error::Error;
+use crate::policy::WritePath;
 use crate::principal::Principal;
 use crate::send_hook::{Item, Kind, Verdict};
 use crate::tenants::settings::tenant_for;
 use bytes::Bytes;
 use tim_catalogue::protocol::REFUSED_BY_HOOK;
-use tim_core::conversation::{Operation, RoomOperation};
+use tim_core::conversation::{Operation, RoomOperation, RoomProfile};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::session::Envelope;
 use tim_telemetry::Trace;
 use tim_telemetry::waits::{self, Cause};
 use tim_wire::structs::operation::BUSINESS;
-use tim_wire::{ErrorCode, IdScheme, TimMessage};
+use tim_wire::{ErrorCode, IdScheme, TimMessage, TimPresence};
 use tokio::time::Instant;
 
 /// An authorised draft that must pass [`SendPath::call_send_hook`].
@@ -44,13 +45,14 @@ pub(crate) struct Subject {
     by_administrator: bool,
     /// Selects the hook.
     tenant: Option<Tenant>,
-    /// The text of a notice, whose body need not be a message.
-    notice: Option<String>,
+    /// The content of a notice, whose body need not be a message.
+    notice: Option<Box<TimMessage>>,
 }
 
 impl Subject {
     /// Returns `None` for a command that the hook does not see.
     pub(crate) fn of(principal: &Principal, tenant: Option<Tenant>, command: &Command) -> Option<Self> {
+        let sets_details = !principal.is_administered && command.write_path() == Some(WritePath::RoomDetails);
         let (kind, notice) = match command {
             Command::SendDirect { operation, body, .. } => (kind(*operation, body)?, None),
             Command::SendToRoom { operation, body, .. } => (kind(Operation::Room(*operation), body)?, None),
@@ -62,7 +64,11 @@ impl Subject {
             | Command::Membership { text, .. }
                 if !text.is_empty() =>
             {
-                (Kind::Notice, Some(text.clone()))
+                (Kind::Notice, Some(notice(text.clone())))
+            }
+            Command::CreateRoom { topic, .. } if sets_details => (Kind::Notice, Some(notice(topic.clone()))),
+            Command::UpdateRoom { change, .. } if sets_details => {
+                (Kind::Notice, Some(details(&change.profile)))
             }
             Command::Roster { .. }
             | Command::Membership { .. }
@@ -75,7 +81,7 @@ impl Subject {
             kind,
             by_administrator: principal.is_administered,
             tenant,
-            notice,
+            notice: notice.map(Box::new),
         })
     }
 
@@ -85,11 +91,7 @@ impl Subject {
 
     fn item(&self, Draft { submission, room, .. }: &Draft) -> Result<Item, Error> {
         let content = match &self.notice {
-            Some(text) => TimMessage {
-                od_type: BUSINESS,
-                data_string: Some(text.clone()),
-                ..TimMessage::default()
-            },
+            Some(notice) => TimMessage::clone(notice),
             None => decode(&submission.body)?,
         };
         let names_peer = room.is_none() || submission.peer != submission.sender;
@@ -104,6 +106,25 @@ impl Subject {
             is_partial: false,
             content,
         })
+    }
+}
+
+fn notice(text: String) -> TimMessage {
+    TimMessage {
+        od_type: BUSINESS,
+        data_string: Some(text),
+        ..TimMessage::default()
+    }
+}
+
+/// Puts each text on a line of `dataString`, so that a hook that reads only that field sees them all.
+fn details(profile: &RoomProfile) -> TimMessage {
+    let texts = [&profile.topic, &profile.label, &profile.cover];
+    let lines: Vec<&str> = texts.into_iter().filter_map(Option::as_deref).collect();
+    TimMessage {
+        extend: profile.extend.clone(),
+        extra: profile.extra.clone(),
+        ..notice(lines.join("\n"))
     }
 }
 
@@ -215,6 +236,40 @@ impl SendPath {
             Verdict::Replace { content } => Ok(content.0.data_string.unwrap_or_default()),
             Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),
             Verdict::Refuse { reason: None } => Err(refusal(NOT_ALLOWED)),
+        }
+    }
+
+    /// Calls the send hook for the text of a presence, which cannot be replaced.
+    #[crate::boxed]
+    pub(crate) async fn moderate_presence(
+        &self,
+        from: &Principal,
+        presence: &TimPresence,
+    ) -> Result<(), Error> {
+        let tenant = tenant_for(&self.runtime, from).await?;
+        let Some(hook) = self.send_hooks.of(tenant.as_ref()) else {
+            return Ok(());
+        };
+        let item = Item {
+            kind: Kind::Notice,
+            by_administrator: from.is_administered,
+            from: from.account.clone(),
+            to: None,
+            room: None,
+            client_id: None,
+            target: None,
+            is_partial: false,
+            content: TimMessage {
+                from_tid: presence.from_tid.clone(),
+                extend: presence.extend.clone(),
+                extra: presence.extra.clone(),
+                ..notice(presence.status.clone().unwrap_or_default())
+            },
+        };
+        match hook.check(item, Trace::current()).await? {
+            Verdict::Allow => Ok(()),
+            Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),
+            Verdict::Refuse { reason: None } | Verdict::Replace { .. } => Err(refusal(NOT_ALLOWED)),
         }
     }
 

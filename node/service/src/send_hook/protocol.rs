@@ -16,7 +16,7 @@ pub(crate) enum Kind {
     Message,
     Edit,
     Reaction,
-    /// A friend request, or a change of membership with a text.
+    /// The text of a friend request, a change of membership or a presence, or a room's details.
     Notice,
 }
 

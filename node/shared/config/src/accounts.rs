@@ -51,9 +51,6 @@ pub struct Accounts {
     /// Allows users to set up end-to-end encryption, and to encrypt conversations. Existing keys and
     /// encrypted conversations keep working without it, as do federated addresses.
     pub allow_encryption: bool,
-    /// Allows users to set the text of a presence and the details of a room, which a configured send hook
-    /// does not see. It has no effect without a hook.
-    pub allow_unmoderated_content: bool,
     /// Allows users to send transient messages and big data, which a configured send hook does not see. It
     /// has no effect without a hook.
     pub allow_unmoderated_messages: bool,
@@ -197,7 +194,6 @@ impl Default for Accounts {
             editable_profile_fields: ProfileField::ALL.to_vec(),
             show_declared_names: false,
             allow_encryption: true,
-            allow_unmoderated_content: true,
             allow_unmoderated_messages: false,
             password_login: true,
             self_deletion: true,

@@ -37,7 +37,7 @@ const UNDELIVERED: &str = "storage.retention.undelivered_seconds";
 const ALL_FIELDS: &str = "[\"name\", \"nickname\", \"birthday\", \"gender\", \"cover\", \"area\", \"photos\", \
     \"extend\", \"extra\", \"unlisted\", \"status\"]";
 
-static PROTECTIONS: [Protection; 24] = [
+static PROTECTIONS: [Protection; 23] = [
     protection(2, "tenants.enabled", "false", |config| config.tenants.enabled),
     protection(3, "tenants.listed_only", "false", |config| {
         config.tenants.listed_only
@@ -109,14 +109,11 @@ static PROTECTIONS: [Protection; 24] = [
     protection(22, "accounts.allow_encryption", "true", |config| {
         !config.accounts.allow_encryption
     }),
-    protection(23, "accounts.allow_unmoderated_content", "true", |config| {
-        !config.accounts.allow_unmoderated_content
-    }),
-    protection(24, "accounts.editable_profile_fields", ALL_FIELDS, |config| {
+    protection(23, "accounts.editable_profile_fields", ALL_FIELDS, |config| {
         let editable = &config.accounts.editable_profile_fields;
         !ProfileField::ALL.iter().all(|field| editable.contains(field))
     }),
-    protection(25, "rooms.private_messages", "true", |config| {
+    protection(24, "rooms.private_messages", "true", |config| {
         !config.rooms.private_messages
     }),
 ];

@@ -33,7 +33,6 @@ limits.stored_bytes_per_account_max = 268435456 # 256 MiB
 /// Like [`PUBLIC`], it holds no key that account IDs depend on.
 const APP: &str = r#"
 accounts.allow_encryption = false
-accounts.allow_unmoderated_content = false
 accounts.editable_profile_fields = []
 accounts.find_by_name = false
 accounts.jwt.create_accounts = false

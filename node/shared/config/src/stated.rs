@@ -6,10 +6,9 @@ use figment::value::Value;
 const REVOCABLE: &str = "accounts.jwt.revocable";
 
 /// The keys with which the profile `app` refuses what it allowed in 0.8.0.
-const TIGHTENED_IN_APP: [&str; 6] = [
+const TIGHTENED_IN_APP: [&str; 5] = [
     "accounts.allow_encryption",
     "accounts.allow_non_friend_messages",
-    "accounts.allow_unmoderated_content",
     "accounts.allow_unmoderated_messages",
     "accounts.editable_profile_fields",
     "rooms.private_messages",

@@ -1,13 +1,14 @@
 //! What the profile `app` keeps from users, and the setting that allows each.
 
 use super::world::World;
+use crate::model::action::is_offensive;
+use crate::model::driver::text;
 use crate::model::hook;
 use crate::support::administered::Administered;
 use crate::support::{TestCluster, backend, eventually};
 use serde_json::{Value, json};
 
 const FIELDS: &str = "accounts.editable_profile_fields";
-const UNMODERATED: &str = "accounts.allow_unmoderated_content";
 const TRANSIENT: &str = "accounts.allow_unmoderated_messages";
 const KEYS: &str = r#"{"record":"AA==","vault":"AA=="}"#;
 
@@ -41,16 +42,11 @@ const REFUSED: &[(&str, &str, &str)] = &[
         r#"{"msType":3,"odType":5,"roomTid":{"node":"$room"},"dataString":"$text"}"#,
     ),
     (TRANSIENT, "95", "$third|$text"),
-    (
-        UNMODERATED,
-        "42",
-        r#"{"ntype":7,"roommap":{"$room":{"topic":"$text"}}}"#,
-    ),
     ("accounts.allow_encryption", "putKeys", KEYS),
 ];
 
 const ALLOWING: &str = "[rooms]\nprivate_messages = true\n[accounts]\nallow_non_friend_messages = true\n\
-    allow_encryption = true\nallow_unmoderated_content = true\nshow_declared_names = true\n\
+    allow_encryption = true\nshow_declared_names = true\n\
     allow_unmoderated_messages = true\n\
     editable_profile_fields = [\"nickname\", \"cover\", \"unlisted\", \"status\"]\n";
 
@@ -127,16 +123,27 @@ async fn users_write_only_in_their_rooms_and_to_assigned_friends() {
 }
 
 #[tim_macros::scenario]
-async fn by_default_no_message_bypasses_the_hook_and_a_room_can_be_renamed() {
+async fn by_default_no_text_bypasses_the_hook() {
     let it = start_with("[security]\n", "").await;
     let mut world = world(&it).await;
     for (setting, target, body) in REFUSED {
         if *setting == TRANSIENT {
             let response = world.write(target, body).await;
             assert!(response.to_string().contains(setting), "{body}: {response}");
-        } else if *setting == UNMODERATED {
-            world.must("writer", target, body).await;
         }
+    }
+    let offensive = text((1..).find(|marker| is_offensive(*marker)).unwrap());
+    for (target, body) in [
+        ("19", r#"{"status":"TEXT"}"#),
+        ("41", r#"{"rtype":8,"node":"TEXT","reqInt":1}"#),
+        ("42", r#"{"ntype":7,"roommap":{"$room":{"topic":"TEXT"}}}"#),
+        ("42", r#"{"ntype":7,"roommap":{"$room":{"label":"TEXT"}}}"#),
+    ] {
+        let response = world.write(target, &body.replace("TEXT", &offensive)).await;
+        assert!(response.to_string().contains("TIM-P129"), "{body}: {response}");
+        world
+            .must("writer", target, &body.replace("TEXT", "polite"))
+            .await;
     }
 }
 
