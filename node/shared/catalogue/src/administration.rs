@@ -207,7 +207,7 @@ causes! {
         name: "name_self_registered",
         reason: "NameSelfRegistered",
         what: "A user has registered this name.",
-        why: "Whoever may register can choose any free name, so the account may not be that of the backend's user.",
+        why: "A user who registers can choose any free name, so the account may not be that of the backend's user.",
         meaning: "Nothing was sent or changed.",
         remedy: "to take the account over and remove its password, send PUT /api/v1/accounts/name:NAME?adopt=true; to address that user, get the ID from GET /api/v1/accounts?name=NAME&selfRegistered=true",
         severity: Stays,

@@ -819,7 +819,7 @@ causes! {
         reason: "EarlierAccessUnreviewed",
         what: "Accounts and rooms may date from the open defaults of release 0.8.0.",
         why: "The cluster was upgraded or restored, has the default profile, and does not set accounts.registration.",
-        meaning: "This is advice, and does not affect health. Whoever has registered earlier keeps the account, receives what a backend sends to its name, and can join and read every open room.",
+        meaning: "This is advice, and does not affect health. A user who registered earlier keeps the account, receives what a backend sends to its name, and can join and read every open room.",
         remedy: "review GET /api/v1/accounts, and block or adopt unknown accounts; review GET /api/v1/rooms, and send private: true to PATCH /api/v1/rooms/ROOM/settings for each open room that should be private; then set accounts.registration to invitation, closed or open, which ends this advice",
         severity: Stays,
     }
@@ -839,7 +839,7 @@ causes! {
         reason: "DeclaredAccountsUnconfirmed",
         what: "Declared accounts have a password of unknown origin.",
         why: "They are older than feature level 8, or come from an export. A user may have registered such a name before the backend declared it.",
-        meaning: "This is advice, and does not affect health. Whoever has the password receives what the backend sends to that name.",
+        meaning: "This is advice, and does not affect health. The holder of the password receives what the backend sends to that name.",
         remedy: "GET /api/v1/accounts?names=true marks them as unconfirmed; declare each with ?adopt=true, which removes its password, and add keepPassword=true if it is your user's",
         severity: Stays,
     }

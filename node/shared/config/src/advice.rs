@@ -42,7 +42,7 @@ static RULES: &[Rule] = &[
     Rule {
         key: "accounts.jwt.keep_passwords",
         applies: |config| config.jwt_sections().any(|jwt| jwt.keep_passwords),
-        effect: "whoever has chosen an account's password keeps access after a JWT login or a sign-on",
+        effect: "the holder of an account's password keeps access after a JWT login or a sign-on",
     },
     Rule {
         key: "accounts.jwt.revocable",

@@ -127,7 +127,7 @@ async fn no_request_by_name_reaches_a_registered_account() {
 }
 
 #[tim_macros::scenario]
-async fn adoption_ends_the_access_of_whoever_registered_unless_it_keeps_the_password() {
+async fn adoption_ends_the_access_of_the_creator_unless_it_keeps_the_password() {
     let it = Administered::start(1, OPEN).await;
     let carol = register(&it, "carol").await;
     let mut session = it.cluster.try_login(0, &login("carol")).await.unwrap();
