@@ -163,6 +163,13 @@ async fn a_link_by_issuer_uses_the_configured_claim() {
     assert_eq!(account_of(&it, &provider, "dave").await, account);
     assert_eq!(it.cluster.try_login(0, &password).await.err(), Some(4105));
 
+    // An import refuses an account that a user has registered.
+    it.must(
+        "PUT",
+        "/accounts/name:dave?adopt=true&keepPassword=true",
+        json!({}),
+    )
+    .await;
     // 0.6.0 stored such a link under `sub`.
     let identity = json!({"issuer": provider.issuer, "claim": "sub", "subject": "oid-carol"});
     let record = json!({"type": "account", "account": account, "identities": [identity]});
