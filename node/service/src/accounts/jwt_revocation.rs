@@ -26,6 +26,8 @@ use tokio::time::Instant;
 const SKEW_MS: i64 = 250;
 /// A refusal becomes final this long before the withdrawal's response, because the nodes' clocks differ.
 const NODE_SKEW_MS: i64 = 50;
+/// A token that is further ahead is not recorded, because its account would stay locked out for that long.
+const AHEAD_SECONDS_MAX: i64 = 24 * 3_600;
 /// How long after the last token without a time the status reports it.
 const ADVICE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
@@ -150,7 +152,7 @@ impl JwtRevocation {
             return Ok(Standing::Valid(None));
         }
         let authenticated = authenticated_at(tokens, claims);
-        if let Some(seconds) = authenticated {
+        if let Some(seconds) = authenticated.or_else(|| time_beyond_leeway(claims)) {
             self.record_if_ahead(account, seconds.saturating_mul(1_000))
                 .await?;
         }
@@ -212,6 +214,13 @@ fn authenticated_at(tokens: &Tokens, claims: &Claims) -> Option<i64> {
     let latest = (clock::wall_ms() / 1_000).saturating_add_unsigned(tokens.config.leeway_seconds);
     let time = |claim| claim_time(claims, claim).filter(|seconds| *seconds <= latest);
     time("auth_time").or_else(|| time("iat"))
+}
+
+/// Returns the time of a token that counts as undated now, but will count as dated within a day.
+fn time_beyond_leeway(claims: &Claims) -> Option<i64> {
+    let latest = clock::wall_ms() / 1_000 + AHEAD_SECONDS_MAX;
+    let time = claim_time(claims, "auth_time").or_else(|| claim_time(claims, "iat"));
+    time.filter(|seconds| *seconds <= latest)
 }
 
 /// Returns from when on an issuer dates its tokens after a withdrawal. Both are in Unix milliseconds.

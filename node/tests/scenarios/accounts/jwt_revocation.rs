@@ -75,8 +75,12 @@ async fn older_cluster_accepts_and_reports_a_token_without_iat_until_a_withdrawa
     for auth in undated() {
         assert_eq!(it.cluster.try_login(0, &auth).await.err(), None);
     }
+    let beyond_leeway = ahead(45);
+    assert_eq!(it.cluster.try_login(0, &beyond_leeway).await.err(), None);
     log_out(&it).await;
     assert_refused_for_iat(&it).await;
+    it.cluster.advance(Duration::from_secs(60)).await;
+    assert_eq!(it.cluster.try_login(0, &beyond_leeway).await.err(), Some(4115));
     let dated = backend::login("alice", 60);
     assert_eq!(it.cluster.try_login(0, &dated).await.err(), None);
 }
@@ -98,9 +102,9 @@ async fn token_from_the_second_of_a_withdrawal_gets_a_retryable_error() {
     assert_eq!(log_in().await.err(), None);
 }
 
-/// Returns a login whose token comes from a clock that is 20 s ahead.
-fn ahead() -> TimAuth {
-    let iat = tim_environment::clock::unix_time().as_secs() + 20;
+/// Returns a login whose token comes from a clock that is ahead.
+fn ahead(seconds: u64) -> TimAuth {
+    let iat = tim_environment::clock::unix_time().as_secs() + seconds;
     backend::login_with(json!({"sub": "alice", "iat": iat, "exp": iat + 3_600}))
 }
 
@@ -108,7 +112,7 @@ fn ahead() -> TimAuth {
 async fn withdrawal_revokes_a_used_token_from_a_clock_that_is_ahead() {
     let it = Box::pin(backend::start(1, "[security]\n")).await;
     for _ in 0..2 {
-        let token = ahead();
+        let token = ahead(20);
         assert_eq!(it.cluster.try_login(0, &token).await.err(), None);
         log_out(&it).await;
         assert_eq!(it.cluster.try_login(0, &token).await.err(), Some(4115));
