@@ -6,6 +6,7 @@ use crate::withdrawal;
 use tim_catalogue::administration::ADOPTION_UNAVAILABLE;
 use tim_core::border::account::{CredentialChange, Provenance};
 use tim_core::device::sign_on::{Link, Origin};
+use tim_core::id::AccountId;
 use tim_node_runtime::clock;
 use tim_store::Account;
 use tim_wire::ErrorCode;
@@ -49,6 +50,9 @@ impl Accounts {
             stamps::require_authentication(&self.runtime, id).await?;
             // The removal then also outranks the resets that have not arrived yet.
             _ = self.replication.refresh(id).await;
+            if is_registered {
+                self.lock_out_creator(id).await?;
+            }
             // Before the mark, so that a repeat after a failure does not skip them.
             self.links.unlink_where(id, &is_own).await?;
             withdrawal::withdraw_all_by(&self.runtime, id).await?;
@@ -81,6 +85,26 @@ impl Accounts {
             self.jwt_logins.revocation.settle(id).await;
         }
         self.unconfirmed_changed.notify_one();
+        Ok(())
+    }
+
+    /// Ends the creator's access before the slower removal of its rooms. The account stays adoptable, so a
+    /// repeat continues after a failure. An older account would not, and its removal is short.
+    #[crate::boxed]
+    async fn lock_out_creator(&self, id: &AccountId) -> Result<(), Error> {
+        let remove_password = |account: &mut Account| {
+            let is_registered = account.provenance == Provenance::Registration;
+            if is_registered {
+                account.password_hash.clear();
+                account.revoke_access(clock::wall_ms());
+            }
+            is_registered
+        };
+        self.runtime
+            .databases
+            .change_account_as(id, CredentialChange::Reset, &remove_password)
+            .await?;
+        self.endings.log_out(id, None).await;
         Ok(())
     }
 }

@@ -5,6 +5,7 @@ use crate::command::Body;
 use crate::draft::Draft;
 use crate::names::default_room_ids;
 use crate::principal::Principal;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tim_catalogue::{Report, node};
 use tim_core::conversation::{
     Entry, MemberStateChange, Refusal, Room, RoomBody as _, RoomChange, RoomOperation, Standing, Submission,
@@ -13,9 +14,11 @@ use tim_core::id::{AccountId, ContentHash, ConversationId, RoomId};
 use tim_core::inbox::HistoryRange;
 use tim_core::submit::Outcome;
 use tim_node_runtime::Runtime;
-use tim_store::{Listed, MemberStateId};
+use tim_store::{Listed, ListedConversation, MemberStateId};
 
 const PAGE_BYTES: usize = 1 << 20;
+/// Conversations that are reset at the same time, so that they share commits.
+const CONCURRENT_MAX: usize = 32;
 
 /// Unmutes and unpins an account's conversations, and lifts its blocks of rooms. If it `leaves_rooms`, it
 /// stays only in declared and default rooms, which the other party has not chosen.
@@ -34,22 +37,37 @@ pub(super) async fn reset(runtime: &Runtime, id: &AccountId, leaves_rooms: bool)
             .iter()
             .filter_map(|room| RoomId::new(room.as_str()).ok()),
     );
-    for listed in databases.listed(id).await? {
-        let change = MemberStateChange {
-            pinned: Some(false),
-            muted: Some(false),
-            marked_unread: Some(false),
-            ..MemberStateChange::default()
-        };
-        change_state(runtime, id, listed.conversation, change).await?;
-        if let Listed::Room(room) = &listed.what
-            && let Some(room) = databases.room(room).await?
-            && let Some(row) = databases.room_member(&room.id, id).await?
-        {
-            let is_chosen = room.founder().is_some() && !default_rooms.contains(&room.id);
-            if row.standing.has_blocked() || (leaves_rooms && is_chosen) {
-                leave(runtime, id, &room).await?;
-            }
+    let listed = databases.listed(id).await?;
+    let kept = leaves_rooms.then_some(default_rooms.as_slice());
+    stream::iter(listed)
+        .map(Ok)
+        .try_for_each_concurrent(CONCURRENT_MAX, |listed| reset_one(runtime, id, listed, kept))
+        .await
+}
+
+/// With `kept`, the account leaves a room that has a founder and is not among those.
+#[crate::boxed]
+async fn reset_one(
+    runtime: &Runtime,
+    id: &AccountId,
+    listed: ListedConversation,
+    kept: Option<&[RoomId]>,
+) -> Result<(), Report> {
+    let databases = &runtime.databases;
+    let change = MemberStateChange {
+        pinned: Some(false),
+        muted: Some(false),
+        marked_unread: Some(false),
+        ..MemberStateChange::default()
+    };
+    change_state(runtime, id, listed.conversation, change).await?;
+    if let Listed::Room(room) = &listed.what
+        && let Some(room) = databases.room(room).await?
+        && let Some(row) = databases.room_member(&room.id, id).await?
+    {
+        let is_left = room.founder().is_some() && kept.is_some_and(|kept| !kept.contains(&room.id));
+        if row.standing.has_blocked() || is_left {
+            leave(runtime, id, &room).await?;
         }
     }
     Ok(())
