@@ -236,11 +236,16 @@ async fn verdicts_apply_to_notices_rooms_and_the_admin_api() {
 
     assert_eq!(
         stage.kinds(),
-        "notice notice notice message notice message message"
+        "notice notice notice notice message notice message message"
     );
     let (alice, bob) = &stage.ids;
-    assert_eq!(stage.seen(3), json!([alice, null, room, null, null, false]));
-    assert_eq!(stage.seen(6), json!([alice, bob, null, null, "1", true]));
+    for topic_or_message in [3, 4] {
+        assert_eq!(
+            stage.seen(topic_or_message),
+            json!([alice, null, room, null, null, false])
+        );
+    }
+    assert_eq!(stage.seen(7), json!([alice, bob, null, null, "1", true]));
 }
 
 #[tim_macros::scenario]

@@ -297,6 +297,7 @@ pub(crate) async fn moderation(ports: &[u16], respond: impl Fn(&'static [u8])) {
     let directory = tempfile::TempDir::new().unwrap();
     let network = Network::start(ports, Duration::ZERO);
     let mut alice = Box::pin(Device::new("alice", &directory.path().join("alice"), network)).await;
+    respond(br#"{"results": [{"action": "allow"}]}"#);
     let room = alice.messenger.create_room("garden".into(), true).await.unwrap();
     alice.show(vec![ConversationId::Room { room }]).await;
     let view = &alice.views[0];
