@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn omitting_a_recorded_key_is_refused_and_writing_its_default_turns_it_off() {
         let values = "true true 'public' 'closed' 'database' 'u' 'i' 'name' 'org' true false false [14] \
-            9 91 181 0 false 'assigned' false false false ['cover'] false";
+            9 91 181 0 false 'assigned' false false ['cover'] false";
         assert_eq!(values.split(' ').count(), PROTECTIONS.len());
         for ((Protection { key, off, .. }, on), number) in PROTECTIONS.iter().zip(values.split(' ')).zip(2..)
         {
