@@ -26,8 +26,7 @@ def handle(account: str, event: Any, answer: Callable[[Any], Iterable[str]]) -> 
         call("PUT", f"invitations/{event['room']}")
     content = (message := event.get("message", {})).get("content") or {}
     is_addressed = "to" in message or account in content.get("extend", {}).get("tim.mentions", "").split(",")
-    is_new_text = event["type"] == "message.sent" and content.get("dataString")  # An edit has a text too.
-    if is_new_text and is_addressed and not message.get("bot"):  # Two bots would never stop.
+    if is_addressed and event["type"] == "message.sent" and content.get("dataString") and not message.get("bot"):  # No loops.
         target = {"room": message["room"]} if "room" in message else {"peer": message["from"]}
         key = int(event["id"][-15:], 16) + 1  # An event can arrive twice, and an ID is stored only once.
         query = urlencode({**target, "id": key, "replyTo": message["mid"], "trimStart": "true"})
