@@ -202,7 +202,7 @@ fn only_the_system_makes_a_room_private() {
     world
         .run(SYSTEM, SYSTEM, RoomOperation::Configure, change.to_body())
         .unwrap();
-    assert_eq!(world.configure("f", Some(false), None), None);
+    assert_eq!(world.configure("f", None, Some(true)), None);
     assert_eq!(world.done("s", "s", Join).kind, EntryKind::RoomApplied);
     assert_eq!((world.room().private, world.room().members), (true, 4));
 }
