@@ -1,4 +1,4 @@
-//! Writes YAML with one line for each innermost mapping, such as the schema of a string field.
+//! Writes YAML with one line for each small or innermost mapping, such as the schema of a Secret reference.
 //!
 //! `serde_yaml` writes only block style, in which indentation makes up 40 % of a deeply nested schema.
 
@@ -7,6 +7,9 @@ use serde_yaml::{Mapping, Value};
 /// Words that YAML 1.1, which Kubernetes reads, does not treat as strings.
 const RESERVED: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
 
+/// The most bytes of a line that has nested mappings.
+const NESTED_LINE_BYTES_MAX: usize = 1_000;
+
 /// Returns the text of a document.
 pub(super) fn to_string(document: &Value) -> Result<String, serde_json::Error> {
     Ok(lines(document)?.join("\n") + "\n")
@@ -14,10 +17,14 @@ pub(super) fn to_string(document: &Value) -> Result<String, serde_json::Error> {
 
 fn lines(value: &Value) -> Result<Vec<String>, serde_json::Error> {
     match value {
-        Value::Mapping(entries) if !is_flat(value) => block_mapping(entries),
-        Value::Sequence(items) if !is_flat(value) => block_sequence(items),
+        Value::Mapping(entries) if !is_one_line(value) => block_mapping(entries),
+        Value::Sequence(items) if !is_one_line(value) => block_sequence(items),
         _ => Ok(vec![flow(value)?]),
     }
+}
+
+fn is_one_line(value: &Value) -> bool {
+    is_flat(value) || flow(value).is_ok_and(|line| line.len() <= NESTED_LINE_BYTES_MAX)
 }
 
 /// Returns whether no mapping is nested in the value.
@@ -33,7 +40,7 @@ fn is_flat(value: &Value) -> bool {
 fn block_mapping(entries: &Mapping) -> Result<Vec<String>, serde_json::Error> {
     let mut block = Vec::new();
     for (key, value) in entries {
-        if is_flat(value) {
+        if is_one_line(value) {
             block.push(flow_entry((key, value))?);
         } else {
             let indent = if value.is_mapping() { "  " } else { "" };
