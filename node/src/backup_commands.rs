@@ -56,9 +56,13 @@ pub(crate) enum BackupCommand {
         /// The backup's directory, or `s3://BUCKET/PREFIX`.
         #[arg(long, value_name = "PLACE")]
         from: String,
-        /// Succeed without reading the backup if the databases have already been restored from PLACE.
+        /// Succeed without reading the backup if an earlier attempt of this restore, with the same PLACE and
+        /// --id, has completed it.
         #[arg(long)]
         if_empty: bool,
+        /// Tells this restore from others of the same backup. Its retries must have the same ID.
+        #[arg(long, value_name = "ID", env = "TIM_RESTORE_ID")]
+        id: Option<String>,
         /// Leave out damaged attachments, or with =all also damaged rows, and then exit with 3.
         #[arg(long, value_name = "PARTS", num_args = 0..=1, require_equals = true)]
         #[arg(default_missing_value = "attachments", value_parser = ["attachments", "all"])]
@@ -196,6 +200,7 @@ impl BackupCommand {
             }
             Self::Restore {
                 if_empty,
+                id,
                 skip_damaged,
                 report_to,
                 ..
@@ -205,7 +210,7 @@ impl BackupCommand {
                     Some("all") => Skip::All,
                     Some(_) => Skip::Attachments,
                 };
-                let manifest = restore(config, &place, *if_empty, skip).await?;
+                let manifest = restore(config, &place, id.as_deref(), *if_empty, skip).await?;
                 Ok(manifest.map(|manifest| Output::of_restore(&place, &manifest, report_to.as_deref())))
             }
         }
@@ -215,13 +220,14 @@ impl BackupCommand {
 async fn restore(
     config: &NodeConfig,
     place: &Place,
+    id: Option<&str>,
     if_empty: bool,
     skip: Skip,
 ) -> anyhow::Result<Option<Manifest>> {
     let store = store_config(config)?;
-    let source = place.to_string();
+    let identity = id.map_or_else(|| place.to_string(), |id| format!("{place}\n{id}"));
     let rules = account_rules(config, &store.keys);
-    let databases = Restore::new(store, &rules, dsns(config)?, limits(config), &source);
+    let databases = Restore::new(store, &rules, dsns(config)?, limits(config), &identity);
     let target = Target {
         cluster: cluster(config)?,
         databases: databases.map_err(|error| error.report())?,

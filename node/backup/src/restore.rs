@@ -45,8 +45,8 @@ pub struct Target {
     pub skip: Skip,
 }
 
-/// Checks the whole backup, and then restores it. Returns `None` if the databases have already been restored
-/// from this place.
+/// Checks the whole backup, and then restores it. Returns `None` if an earlier attempt of this restore has
+/// completed it.
 ///
 /// # Errors
 /// The backup is unusable or does not fit, or a database is not empty: no row or file was written. After any

@@ -127,6 +127,11 @@ pub fn unfinished_restore(cluster: &TimCluster) -> Option<&Restore> {
     cluster.spec.restore.as_deref().filter(|_| !is_restored)
 }
 
+/// Returns the identity of the unfinished restore. A TimCluster restores only once, so that is its UID.
+pub fn restore_id(cluster: &TimCluster) -> Option<&str> {
+    unfinished_restore(cluster).and(cluster.metadata.uid.as_deref())
+}
+
 /// Returns the call that this reconciliation makes, if any.
 pub fn request(observed: &Observed) -> Option<Request> {
     let backup = &observed.backup;

@@ -191,6 +191,9 @@ fn restarting_settings(
     if let Some(restore) = crate::backup::unfinished_restore(cluster) {
         settings["restore"] = json!(restore);
     }
+    if let Some(id) = crate::backup::restore_id(cluster) {
+        settings["restoreId"] = json!(id);
+    }
     if let Some(data_center) = data_center {
         settings["dataCenter"] = json!([data_center, spec.listener(ListenerName::Border).port]);
     }

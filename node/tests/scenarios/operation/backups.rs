@@ -99,19 +99,18 @@ async fn backup_taken_under_chat_starts_a_cluster_with_another_layout() {
             .starts_with("tim-node: TIM-S156")
     );
     replace_file(&key_file, &key);
-    target
-        .subcommand(&["restore", "--if-empty", "--from"], place)
-        .unwrap();
+    let attempt = ["restore", "--if-empty", "--id=drill-1", "--from"];
+    target.subcommand(&attempt, place).unwrap();
     target.run_all().await;
-    target
-        .subcommand(&["restore", "--if-empty", "--from"], place)
-        .unwrap();
-    assert!(
-        target
-            .subcommand(&["restore", "--from"], place)
-            .unwrap_err()
-            .contains("TIM-S157")
-    );
+    target.subcommand(&attempt, place).unwrap();
+    for other in [
+        &["restore", "--id=drill-1", "--from"][..],
+        &["restore", "--if-empty", "--id=drill-2", "--from"],
+        &["restore", "--if-empty", "--from"],
+    ] {
+        let refusal = target.subcommand(other, place).unwrap_err();
+        assert!(refusal.contains("TIM-S157"), "{other:?}: {refusal}");
+    }
     assert!(
         source
             .subcommand(&["restore", "--if-empty", "--from"], place)

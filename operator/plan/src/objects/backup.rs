@@ -11,7 +11,7 @@ use toml::Table;
 use super::{CONTAINER, RESTORE_CONTAINER, Source, pod::SECRET_MODE};
 use crate::{
     attachments::{credential_files, s3_section},
-    backup::unfinished_restore,
+    backup::{restore_id, unfinished_restore},
 };
 
 /// A volume with a `[backup]` section and its credentials. A restore has its own, because its bucket may
@@ -79,7 +79,14 @@ pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
     // Once restored, a database that is lost later must be reported, not silently refilled from an old
     // backup.
     if let Some(restore) = unfinished_restore(cluster) {
-        let container = restore_container(pod["containers"][index].clone(), restore);
+        let mut container = restore_container(pod["containers"][index].clone(), restore);
+        // A variable, because a node of an earlier release would refuse the flag.
+        if let Some(id) = restore_id(cluster) {
+            push(
+                &mut container["env"],
+                json!({"name": "TIM_RESTORE_ID", "value": id}),
+            );
+        }
         // Last, so that a database proxy in a sidecar is already running.
         push(&mut pod["initContainers"], container);
         push(&mut pod["volumes"], ORIGIN.volume(source, &restore.s3));
@@ -90,7 +97,7 @@ pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
     }
 }
 
-/// One pod restores while the others wait. `--if-empty` leaves databases with data unchanged.
+/// One pod restores while the others wait. With `--if-empty`, they accept its result.
 fn restore_container(mut container: Value, restore: &Restore) -> Value {
     if let Some(fields) = container.as_object_mut() {
         fields.retain(|field, _| !ONLY_FOR_NODE.contains(&field.as_str()));

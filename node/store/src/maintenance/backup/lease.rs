@@ -66,7 +66,7 @@ impl Lease {
 enum Content {
     /// Nothing, or an unfinished restore of this cluster.
     Restorable(Lease),
-    /// This cluster, restored from the same place.
+    /// This cluster, as an earlier attempt of this restore has completed it.
     Restored,
     /// Anything else, described for the error.
     Occupied(String),
@@ -80,12 +80,13 @@ pub struct Restore {
     /// In the order of their names.
     pub(super) databases: Vec<Database>,
     cluster: String,
-    source: Vec<u8>,
+    /// A hash of the restore's identity.
+    identity: Vec<u8>,
 }
 
 impl Restore {
-    /// Prepares to restore the backup at `source` for the cluster of `config`, without connecting.
-    /// `account_rules` are as for [`Store::with_accounts`].
+    /// Prepares a restore for the cluster of `config`, without connecting. Only its own retries may have the
+    /// same `identity`, because they accept its result as theirs. `account_rules` are as for [`Store::with_accounts`].
     ///
     /// # Errors
     /// [`StoreError::BadDsn`].
@@ -94,7 +95,7 @@ impl Restore {
         account_rules: &[Vec<u8>],
         dsns: Vec<(DatabaseName, String)>,
         limits: Limits,
-        source: &str,
+        identity: &str,
     ) -> Result<Self, StoreError> {
         let hash = digest(&SHA256, config.cluster.as_bytes());
         let digits = hex::encode(&hash.as_ref()[..8]);
@@ -112,7 +113,7 @@ impl Restore {
             store,
             databases,
             cluster: config.cluster,
-            source: digest(&SHA256, source.as_bytes()).as_ref().to_vec(),
+            identity: digest(&SHA256, identity.as_bytes()).as_ref().to_vec(),
         })
     }
 
@@ -122,7 +123,7 @@ impl Restore {
         &self.store
     }
 
-    /// Returns the lease, or `None` if the databases have been restored from this place. It completes a
+    /// Returns the lease, or `None` if an earlier attempt has committed this restore. It completes a
     /// restore that was interrupted after its commit, and otherwise changes nothing.
     ///
     /// # Errors
@@ -217,7 +218,7 @@ impl Restore {
             row if owner == self.store.shared.cluster => {
                 Content::Restorable(row.map_or(Lease::NEW, |(lease, _)| lease))
             }
-            Some((_, source)) if owner == self.cluster && source == self.source => Content::Restored,
+            Some((_, identity)) if owner == self.cluster && identity == self.identity => Content::Restored,
             _ if owner.starts_with(RESTORE_MARKER) => {
                 Content::Occupied("is being restored for another cluster".to_owned())
             }
@@ -264,7 +265,7 @@ impl Restore {
     /// Records in a transaction that holds the lease that its database is complete and verified.
     pub(super) async fn mark_verified(&self, transaction: &Transaction) -> Result<(), StoreError> {
         let text = format!("UPDATE tim_copy SET done = {VERIFIED}, row_key = ? WHERE {ROW}");
-        let values = params![self.source.clone()];
+        let values = params![self.identity.clone()];
         transaction
             .run(summary("UPDATE", TABLE), &text, values)
             .await

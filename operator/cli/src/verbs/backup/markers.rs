@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use tim_catalogue::storage;
 use tim_crds::TimCluster;
 use tim_local::directory::{ClusterDirectory, LocalDirectory};
-use tim_local::file::{Readers, remove_file, write_if_changed};
+use tim_local::file::{FileError, Readers, read_optional, remove_file, write_if_changed};
 use tim_local::objects::ObjectStore;
 
 const PENDING: &str = "restore.pending";
@@ -18,6 +18,18 @@ const PENDING: &str = "restore.pending";
 /// Exists from the start of a cluster's restore until it is known to be complete or refused.
 pub(super) fn unfinished(folder: &ClusterDirectory) -> PathBuf {
     folder.root().join("restoring")
+}
+
+/// Creates the [`unfinished`] marker, or keeps that of an earlier attempt. Returns the restore's identity,
+/// which the marker holds. A marker of version 0.8.0 or earlier has none.
+pub(super) fn identify(folder: &ClusterDirectory) -> Result<Option<String>, FileError> {
+    let marker = unfinished(folder);
+    let id = match read_optional(&marker)? {
+        Some(id) => String::from_utf8_lossy(&id).into_owned(),
+        None => format!("{:032x}", rand::random::<u128>()),
+    };
+    write_if_changed(&marker, id.as_bytes(), Readers::Everyone)?;
+    Ok(Some(id).filter(|id| !id.is_empty()))
 }
 
 /// Exists from the start of `tim restore` until the cluster does. It has no name until the manifests have

@@ -15,8 +15,7 @@ use tim_local::maintenance::{self, MaintenanceError};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 
-/// Makes `tim-node restore` succeed without output if the databases have already been restored from the
-/// place.
+/// Makes `tim-node restore` succeed without output if an earlier attempt has completed this restore.
 pub(super) const IF_EMPTY: &str = "--if-empty";
 
 /// The exit code of `tim-node` for a complete backup that lacks data.

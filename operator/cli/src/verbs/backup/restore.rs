@@ -68,7 +68,8 @@ async fn restore(
     let is_repeated = marker.exists();
     let restored: Outcome<Value> = async {
         let mut node = node;
-        write_if_changed(&marker, b"", Readers::Everyone).map_err(|error| Failure::unexpected(&error))?;
+        let id = markers::identify(&folder).map_err(|error| Failure::unexpected(&error))?;
+        node.command.args(id.map(|id| format!("--id={id}")));
         node.command.args(is_repeated.then_some(IF_EMPTY));
         node.command.args(
             arguments

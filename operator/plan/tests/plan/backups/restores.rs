@@ -129,6 +129,20 @@ fn only_a_changed_bucket_or_backup_name_replaces_pods() {
 }
 
 #[test]
+fn each_timcluster_restores_under_its_own_identity() {
+    let [first, second] = ["first", "second"].map(|uid| {
+        let mut cluster = restoring().cluster;
+        cluster.metadata.uid = Some(uid.into());
+        let variables = pod(&cluster)["initContainers"][0]["env"].clone();
+        let id = json!({"name": "TIM_RESTORE_ID", "value": uid});
+        assert!(variables.as_array().unwrap().contains(&id), "{variables}");
+        revision(&cluster)
+    });
+    // A pod that an earlier TimCluster has left does not show that this one is restored.
+    assert_ne!(first, second);
+}
+
+#[test]
 fn a_restore_waits_for_its_key_and_is_never_repeated() {
     let mut model = restoring();
     for _ in 0..10 {
