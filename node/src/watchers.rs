@@ -167,9 +167,20 @@ impl Checks {
     #[tim_macros::boxed]
     async fn step(&mut self, node: &Layers) -> Result<(), Report> {
         let now = tokio::time::Instant::now();
+        let guard = node.databases.clock_guard();
+        guard.review();
         // The hour after which it follows a jump must also pass on an idle node.
         node.databases.event_clock.now_ns();
-        if let Some(jump) = self.jumps.look(clock::wall_ns(), clock::monotonic_ns()) {
+        let jump = self.jumps.look(clock::wall_ns(), clock::monotonic_ns());
+        if let Some(ahead_ms) = guard.ignored_ms() {
+            let direction = if ahead_ms > 0 { "ahead" } else { "behind" };
+            let hours = ahead_ms.unsigned_abs().saturating_add(1_800_000) / 3_600_000;
+            let observed =
+                format!("the system clock is about {hours} h {direction}, and the node ignores it");
+            let report = Report::new(&causes::CLOCK_JUMP, observed);
+            node.health.raise(Component::Clock, Effect::Told, report);
+            self.jumped_at = Some(now);
+        } else if let Some(jump) = jump {
             let direction = if jump > 0 { "forward" } else { "back" };
             let seconds = jump.unsigned_abs() / 1_000_000_000;
             let report = Report::new(

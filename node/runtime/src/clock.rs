@@ -1,7 +1,8 @@
 //! The monotonic clock for timeouts, the wall clock for timestamps, and detection of wall clock jumps.
 
+pub mod guard;
+
 use std::cell::Cell;
-use std::sync::OnceLock;
 use std::time::Duration;
 use tim_core::border::clock::{EventClock, Reading};
 use tim_core::time::Moment;
@@ -53,20 +54,7 @@ pub fn ordered_now() -> Instant {
 
 /// Wall clock, nanoseconds since 1970.
 pub fn wall_ns() -> i64 {
-    i64::try_from(unix_time().as_nanos()).unwrap_or(0) + test_offset_ns()
-}
-
-/// Lets a process test run a node with a wrong clock. Always 0 without test hooks.
-fn test_offset_ns() -> i64 {
-    static OFFSET: OnceLock<i64> = OnceLock::new();
-    if !tim_environment::HAS_TEST_HOOKS {
-        return 0;
-    }
-    *OFFSET.get_or_init(|| {
-        let seconds = std::env::var("TIM_TEST_CLOCK_OFFSET_SECONDS").ok();
-        let seconds = seconds.and_then(|seconds| seconds.parse::<i32>().ok());
-        i64::from(seconds.unwrap_or(0)) * 1_000_000_000
-    })
+    i64::try_from(unix_time().as_nanos()).unwrap_or(0)
 }
 
 /// Wall clock, milliseconds since 1970.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
+use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, PackedHistory, Pass, Run, Schedule, Stopped};
-use tim_node_runtime::{Runtime, clock};
 use tim_store::job::KeyCursor;
 use tim_store::packing::{self, Policy};
 use tim_telemetry::{Counter, Span, attribute, counter, names};
@@ -109,7 +109,8 @@ impl Packing {
     #[crate::boxed]
     async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let age_ns = i64::from(self.runtime.config.storage.pack_after_days) * DAY_NS;
-        let policy = Policy::before(clock::wall_ns().saturating_sub(age_ns));
+        let now_ms = self.runtime.databases.expiry_ms(&run.database()).await?;
+        let policy = Policy::before(now_ms.saturating_mul(1_000_000).saturating_sub(age_ns));
         loop {
             let (mut tally, behind) = Tally::decode(&run.position().await?).unwrap_or_default();
             let page = packing::page(&run.store()?, &policy, behind).await?;

@@ -318,7 +318,8 @@ fn databases(
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
     let rule = crate::recorded_settings::deferred(super::derived::protections(config), settings_agreed);
     migration::protect(databases.store(), rule);
-    let databases = databases.with_clock_grace(config.storage.retention.clock_grace_seconds);
+    let grace_seconds = config.storage.retention.clock_grace_seconds;
+    let databases = databases.with_clock_grace(grace_seconds, &config.node.data_directory);
     Ok(Arc::new(databases.with_tenants(config.tenants.enabled)))
 }
 

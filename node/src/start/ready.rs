@@ -46,6 +46,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         }
         until_raised(node).await;
     }
+    node.databases.check_clock().await;
     node.databases.settle_account_rule().await;
     node.databases.refresh_level().await;
     node.databases.begin_with(Arc::clone(&map));

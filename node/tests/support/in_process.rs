@@ -1,6 +1,6 @@
 //! A node on a thread and a runtime of its own, on virtual time.
 
-use super::virtual_time::{self, WallClock};
+use super::virtual_time;
 use std::fs::File;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ impl InProcess {
     pub(super) fn start(
         config: PathBuf,
         log: File,
-        clock: WallClock,
+        clock: Arc<dyn tim_environment::clock::Clock>,
         transport: Arc<dyn Transport>,
         system: SystemLimits,
     ) -> Self {
@@ -53,7 +53,7 @@ impl InProcess {
                 let settings = tim_node::telemetry_settings(&config);
                 let (telemetry, _logging) = tim_telemetry::start_on_thread(&settings, log.try_clone()?)?;
                 let environment = Environment {
-                    clock: Some(Arc::new(clock)),
+                    clock: Some(clock),
                     transport: Some(transport),
                     metrics: Arc::new(telemetry.scrape()),
                     source,

@@ -88,6 +88,8 @@ pub struct Node {
     pub clock_offset: Duration,
     /// Further seconds, which take effect at once. Only for a node in process.
     pub clock_step: Arc<std::sync::atomic::AtomicI64>,
+    /// Whether it can tell from its next start that a step of its clock is wrong. Only for a node in process.
+    pub has_uptime: bool,
     /// The limits that it sees from its next start. Only for a node in process.
     pub system: tim_node::SystemLimits,
     running: Option<Running>,
@@ -227,6 +229,7 @@ impl TestCluster {
             directory_port: free_port().unwrap(),
             clock_offset: Duration::ZERO,
             clock_step: Arc::default(),
+            has_uptime: false,
             system: tim_node::SystemLimits::default(),
             running: None,
         });
@@ -303,13 +306,13 @@ impl TestCluster {
         let node = &mut self.nodes[index];
         let log = std::fs::File::create(node.directory.join("log")).unwrap();
         let transport = Arc::new(Interface(network, node.peer_port));
-        let running = InProcess::start(
-            config,
-            log,
-            WallClock(node.clock_offset, Arc::clone(&node.clock_step)),
-            transport,
-            node.system.clone(),
-        );
+        let clock = WallClock(node.clock_offset, Arc::clone(&node.clock_step));
+        let clock: Arc<dyn tim_environment::clock::Clock> = if node.has_uptime {
+            Arc::new(virtual_time::WithUptime(clock))
+        } else {
+            Arc::new(clock)
+        };
+        let running = InProcess::start(config, log, clock, transport, node.system.clone());
         node.running = Some(Running::InProcess(running));
     }
 

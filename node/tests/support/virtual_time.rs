@@ -197,6 +197,23 @@ impl tim_environment::clock::Clock for WallClock {
     }
 }
 
+/// A [`WallClock`] on a machine that reports its uptime, to which a step is an error and not the passing of
+/// time.
+pub struct WithUptime(pub WallClock);
+
+impl tim_environment::clock::Clock for WithUptime {
+    fn now(&self) -> SystemTime {
+        tim_environment::clock::Clock::now(&self.0)
+    }
+
+    fn uptime(&self) -> Option<tim_environment::clock::Uptime> {
+        Some(tim_environment::clock::Uptime {
+            boot: "first".to_owned(),
+            elapsed: *CLOCK.elapsed.borrow(),
+        })
+    }
+}
+
 fn drive() {
     let mut threads = Threads::default();
     let mut cpu_at_step = 0;

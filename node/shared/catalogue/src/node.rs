@@ -78,8 +78,8 @@ causes! {
         reason: "ClockJump",
         what: "A node's system clock jumped.",
         why: "The clock was adjusted, or the machine was suspended.",
-        meaning: "Timestamps within a conversation never decrease. Replicated conversations ignore a jump of more than a minute until a peer confirms it. No data is lost.",
-        remedy: "synchronise the clocks with NTP",
+        meaning: "The node ignores a jump of more than an hour for 10 minutes, and for as long as a database server's clock contradicts it. Replicated conversations ignore a jump of more than a minute until a peer confirms it. No data is lost.",
+        remedy: "synchronise the clocks of the nodes and the database servers with NTP",
         severity: Retried,
     }
 

@@ -30,8 +30,8 @@ pub struct Retention {
     /// Pause after each page of 200 conversations in a scan, in milliseconds.
     pub pause_millis: u64,
     /// After the clock has moved by more than an hour, or all nodes were stopped that long, messages,
-    /// mailboxes, uploads and blocks expire by the previous time for this many seconds. 0 believes the clock
-    /// at once.
+    /// mailboxes, uploads and blocks expire, and messages are packed, by the previous time for this many
+    /// seconds. With 0, a node always follows the system clock, also for dates.
     pub clock_grace_seconds: u32,
 }
 

@@ -25,6 +25,15 @@ pub async fn recorded_time(database: &Database) -> Result<Option<RecordedTime>, 
     Ok(row.await?.as_deref().and_then(decode))
 }
 
+/// Returns the server's clock in Unix milliseconds, or 0 for SQLite, which has none of its own.
+pub async fn server_clock_ms(database: &Database) -> Result<i64, StoreError> {
+    database
+        .transact(Access::Read, async |transaction| {
+            super::rewind::server_clock_ms(transaction).await
+        })
+        .await
+}
+
 /// Replaces the record. Safe to repeat.
 pub async fn record_time(database: &Database, time: RecordedTime) -> Result<(), StoreError> {
     let row = &[time.now_ms.to_be_bytes(), time.confirmed_ms.to_be_bytes()].concat();

@@ -274,7 +274,7 @@ async fn raise_high_water_mark_in(transaction: &mut Transaction) -> Result<HighW
 }
 
 /// Returns the database server's Unix time in milliseconds, or 0 if it has no clock of its own.
-async fn server_clock_ms(transaction: &Transaction) -> Result<i64, StoreError> {
+pub(super) async fn server_clock_ms(transaction: &Transaction) -> Result<i64, StoreError> {
     let text = match transaction.engine() {
         Engine::Sqlite => return Ok(0),
         Engine::Postgres => "SELECT floor(extract(epoch FROM clock_timestamp()))::bigint",

@@ -139,6 +139,43 @@ async fn wrong_clock_expires_nothing_while_running_or_after_a_restart() {
 }
 
 #[tim_macros::scenario]
+async fn wrong_clock_dates_nothing_while_running_or_after_a_restart() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.nodes[0].has_uptime = true;
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    cluster.nodes[0].clock_step.store(40 * 86_400, Ordering::Relaxed);
+    for text in ["running", "restarted"] {
+        cluster.login(0, "alice").await.send_text(&bob, text).await;
+        cluster.until_text(0, "/status", "about 960 h ahead").await;
+        cluster.restart(0).await;
+    }
+    let hour_ns = (tim_environment::clock::unix_time() + Duration::from_hours(1)).as_nanos();
+    let ahead = format!("SELECT seq FROM tim_message WHERE timestamp_ns > {hour_ns}");
+    let file = cluster.directory.path().join("data/d0.db");
+    assert!(sqlite::query(&file, &ahead).is_empty());
+}
+
+#[tim_macros::scenario]
+async fn wrong_clock_that_the_node_believes_packs_nothing() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.storage = "pack_after_days = 30\n";
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    for number in 0..20 {
+        alice.send_text(&bob, &number.to_string()).await;
+    }
+    cluster.nodes[0].clock_step.store(40 * 86_400, Ordering::Relaxed);
+    cluster.restart(0).await;
+    let history = |status: &Value| status["databases"][0]["history"].clone();
+    cluster
+        .until_status(0, "the end of the scan", |status| !history(status).is_null())
+        .await;
+    assert_eq!(history(&cluster.status(0).await)["packed"], 0);
+}
+
+#[tim_macros::scenario]
 async fn call_signals_displace_no_message() {
     let retention = "[storage.retention]\nentries_per_conversation_max = 2\ninterval_seconds = 1\n";
     let cluster = TestCluster::start_with(1, &["d0"], retention).await;
