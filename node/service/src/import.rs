@@ -19,6 +19,7 @@ use resolver::{References, Resolver, Stop};
 use state::State;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
+use tim_catalogue::storage::SPACE_LEFT_TO_CHAT;
 use tim_import_format::{BatchResult, Mode, Options, Outcome, Record};
 use tim_node_runtime::Runtime;
 use tim_wire::ErrorCode;
@@ -75,6 +76,22 @@ impl Importer {
     #[crate::boxed]
     pub async fn import(&self, body: &[u8], mode: Mode, options: Options) -> Result<BatchResult, Error> {
         let lines = lines(body)?;
+        if matches!(mode, Mode::Apply) {
+            let databases = &self.runtime.databases;
+            let map = databases.map();
+            for name in map.databases() {
+                let admitted = databases.admit_bulk(name, body.len() as u64).await;
+                // A database that is down fails only the records that need it.
+                if let Err(report) = admitted
+                    && *report.cause() == SPACE_LEFT_TO_CHAT
+                {
+                    return Err(Error::Unavailable(
+                        &SPACE_LEFT_TO_CHAT,
+                        report.observed().to_owned(),
+                    ));
+                }
+            }
+        }
         let mut records = Vec::with_capacity(lines.len());
         let mut invalid = Vec::new();
         for (index, line) in lines.iter().enumerate() {

@@ -15,6 +15,8 @@ use tim_store::mention::backfill;
 const FIRST: Duration = Duration::from_mins(10);
 const INTERVAL: Duration = Duration::from_hours(24);
 const BATCH_PAUSE: Duration = Duration::from_millis(2);
+/// About the size of the rows that one batch adds.
+const BATCH_BYTES: u64 = 256;
 
 struct Indexing(Arc<Runtime>);
 
@@ -82,6 +84,7 @@ impl Indexing {
     ) -> Result<(), Stopped> {
         let slot = conversation.slot();
         loop {
+            run.admit_at(slot, BATCH_BYTES).await?;
             // On the store's own handle, one failing conversation does not mark its database as failed.
             let (name, epoch) = self.0.databases.place_slot(slot);
             let database = self.0.databases.store().database(&name)?;

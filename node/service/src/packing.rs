@@ -8,13 +8,18 @@ use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::jobs::{self, Job, Kind, PackedHistory, Pass, Run, Schedule, Stopped};
+use tim_store::StoreError;
 use tim_store::job::KeyCursor;
 use tim_store::packing::{self, Policy};
 use tim_telemetry::{Counter, Span, attribute, counter, names};
+use tokio::time::Instant;
 
 /// Each scan rewrites the last block of every conversation that was active at the cutoff time.
 const INTERVAL: Duration = Duration::from_hours(6);
 const PAGE_PAUSE: Duration = Duration::from_millis(20);
+/// Each block is followed by a pause as long as it took, up to this. The throttle sees only the database, but
+/// a block also takes the node's CPU, and nothing waits for the job.
+const BLOCK_PAUSE_MAX: Duration = Duration::from_secs(1);
 const DAY_NS: i64 = 86_400_000_000_000;
 
 /// The entries that a scan has passed.
@@ -147,15 +152,18 @@ impl Packing {
         span.set(labels[0].clone());
         let mut total = 0;
         while let Some(conversation) = due.pop() {
+            run.admit(packing::BLOCK_BYTES as u64).await?;
+            let began = Instant::now();
             match packing::pack(&run.store()?, policy, conversation).await {
                 Ok(packed) => {
                     self.packed.add(packed.entries, &labels);
                     total += packed.entries;
                     due.extend(packed.has_more.then_some(conversation));
                 }
+                Err(error @ StoreError::DiskFull { .. }) => return Err(error.into()),
                 Err(error) => run.skip("a conversation", conversation.slot(), &error.report()),
             }
-            run.pace().await?;
+            run.pace_for(began.elapsed().min(BLOCK_PAUSE_MAX)).await?;
         }
         Ok(total)
     }

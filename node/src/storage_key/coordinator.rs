@@ -25,6 +25,8 @@ use tracing::Instrument as _;
 
 /// How often the leader checks for a new key.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// About the size of a row. PostgreSQL keeps its old version until a vacuum.
+const ROW_BYTES: u64 = 512;
 
 /// The task's dependencies.
 pub(crate) struct Coordinator {
@@ -65,7 +67,10 @@ impl Reencryption {
     #[tim_macros::boxed]
     async fn rotate(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let name = run.database();
+        let mut written = 0;
         loop {
+            // The last batch is the estimate of the next.
+            run.admit(written).await?;
             let generation = self.generation.load(Ordering::Relaxed);
             let step = self.coordinator.step(&name, generation).await;
             let activity = match &step {
@@ -77,7 +82,11 @@ impl Reencryption {
             };
             self.activities.lock().insert(name.clone(), activity);
             match step.map_err(|error| error.report())? {
-                RotationStep::Switched | RotationStep::Reencrypted { .. } => run.pace().await?,
+                RotationStep::Switched => run.pace().await?,
+                RotationStep::Reencrypted { rows, .. } => {
+                    written = rows * ROW_BYTES;
+                    run.pace().await?;
+                }
                 RotationStep::Paused => return Err(Stopped::COPYING),
                 RotationStep::Done => return Ok(()),
             }

@@ -17,6 +17,7 @@ mod account_index;
 mod blocks;
 mod bot_webhooks;
 mod budget;
+mod bulk_space;
 mod caching;
 mod call;
 mod changes;
@@ -151,6 +152,7 @@ pub struct Databases {
     pub remote_storage: RemoteStorage,
     pub request_load: Arc<RequestLoad>,
     pub(crate) index: parking_lot::RwLock<Index>,
+    bulk_space: bulk_space::BulkSpace,
     cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     expected: map::expected::Expected,
@@ -235,6 +237,7 @@ impl Databases {
             event_clock: crate::clock::SharedEventClock::default(),
             remote_storage: RemoteStorage::default(),
             request_load: Arc::default(),
+            bulk_space: bulk_space::BulkSpace::default(),
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             expected: map::expected::Expected::default(),

@@ -252,6 +252,18 @@ impl<'a> Run<'a> {
         self.pause(self.database(), pause).await
     }
 
+    /// Precedes a batch that adds about `bytes` to the job's database. It stops the pass while chat needs the
+    /// remaining disk space.
+    pub async fn admit(&self, bytes: u64) -> Result<(), Stopped> {
+        Ok(self.runtime.databases.admit_bulk(&self.database, bytes).await?)
+    }
+
+    /// [`Self::admit`] for a batch in the database that holds a slot.
+    pub async fn admit_at(&self, slot: Slot, bytes: u64) -> Result<(), Stopped> {
+        let (name, _) = self.runtime.databases.place_slot(slot);
+        Ok(self.runtime.databases.admit_bulk(&name, bytes).await?)
+    }
+
     /// Reports an item that has failed. The pass continues, and another follows it.
     pub fn skip(&mut self, item: &str, slot: Slot, error: &Report) {
         self.skipped += 1;

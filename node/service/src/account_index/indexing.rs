@@ -12,6 +12,8 @@ use tim_core::placement::SLOT_COUNT;
 use tim_node_runtime::jobs::{self, Job, Kind, Pass, Run, Schedule, Stopped};
 
 const INTERVAL: Duration = Duration::from_mins(5);
+/// About the size of the rows that one batch adds.
+pub(super) const BATCH_BYTES: u64 = 16 << 10;
 /// The steps that a request runs before it leaves the rest to the background.
 const REQUEST_STEPS_MAX: usize = 16;
 
@@ -72,7 +74,9 @@ impl AccountIndex {
                 return Ok(());
             }
             run.set_progress(percent as usize, 100);
-            run.pace_at(Slot(SLOT_COUNT / 100 * percent.min(99))).await?;
+            let slot = Slot(SLOT_COUNT / 100 * percent.min(99));
+            run.pace_at(slot).await?;
+            run.admit_at(slot, BATCH_BYTES).await?;
         }
     }
 

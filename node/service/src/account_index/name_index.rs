@@ -2,6 +2,7 @@
 //! it searches. One node does so in the background, and scans all subjects after a change of the settings.
 
 use super::AccountIndex;
+use super::indexing::BATCH_BYTES;
 use super::search::{Candidate, start_of};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -134,6 +135,7 @@ impl AccountIndex {
         }
         while let Some(slot) = self.index_changes().await? {
             run.pace_at(slot).await?;
+            run.admit_at(slot, BATCH_BYTES).await?;
         }
         Ok(())
     }
@@ -146,6 +148,8 @@ impl AccountIndex {
         while after.slot < END {
             let slot = after.slot;
             let (rows, until) = databases.named_in_range(Source::All, after, BATCH).await?;
+            run.admit_at(slot, BATCH_BYTES * rows.len() as u64 / BATCH as u64)
+                .await?;
             after = rows.get(BATCH - 1).map_or(start_of(until), |last| last.position);
             self.index_names(rows).await?;
             let advanced = NameScan {

@@ -269,7 +269,7 @@ causes! {
         what: "The repartition found a corrupt row.",
         why: "A row in the range cannot be decoded or decrypted.",
         meaning: "The range stays in the database that serves it, with all its rows.",
-        remedy: "restore the row from a backup or delete it, then repeat the repartition",
+        remedy: "restore the row from a backup or give it up with tim repair, then repeat the repartition",
         severity: Stays,
     }
 
@@ -379,7 +379,7 @@ causes! {
         what: "A table in the target has lost rows since the cutover.",
         why: "The table was emptied or replaced, and lacks most of a sample of the rows that the source still has. Retention or account deletion, followed by a rebuild of the table, looks the same.",
         meaning: "The cleanup waits, because the source's rows may be the only ones.",
-        remedy: "if the table was only rebuilt, run DELETE FROM tim_copy WHERE operation LIKE '/verified/%' in the target, which gives the missing rows up; copy them from the source only after a real loss, because that also restores deleted messages",
+        remedy: "if the table was only rebuilt, run tim repair --accept-target DATABASE, which gives the missing rows up; copy them from the source only after a real loss, because that also restores deleted messages",
         severity: Stays,
     }
 

@@ -139,7 +139,7 @@ causes! {
         what: "A database row is corrupt.",
         why: "It cannot be decrypted with the storage key, or it is stored in the wrong place.",
         meaning: "The row is not used; nothing was changed.",
-        remedy: "restore the database from a backup, or check whether another application writes to it",
+        remedy: "check whether another application writes to the database; copy the row from a restored backup, or give it up with tim repair",
         severity: Stays,
     }
 
@@ -389,7 +389,7 @@ causes! {
         what: "The backup lacks data that the cluster had already lost.",
         why: "Files were missing from the attachment store, files or rows did not decrypt, or conversations disagreed with their messages. The log of the backup names the first ones.",
         meaning: "The backup is kept and restores everything else. An earlier backup may still have the data.",
-        remedy: "keep the earlier backups; repair or delete what the log names, then back up again",
+        remedy: "keep the earlier backups; put back what the log names, or give rows up with tim repair; then back up again",
         severity: Stays,
     }
 
@@ -479,7 +479,7 @@ causes! {
         what: "Nodes cannot tell whether a database's new server has the last commits of a node.",
         why: "That node has crashed or does not respond. The previous server had synchronous standbys, or the switchover was announced.",
         meaning: "Nodes use the new server and declare no rewind. If it was lagging, that node's last commits are lost.",
-        remedy: "check that the promoted standby was synchronous or had caught up; if not, run UPDATE tim_timeline SET server = 'restored' on it",
+        remedy: "check that the promoted standby was synchronous or had caught up; if not, run tim declare-restore with its DSN",
         severity: Stays,
     }
 
@@ -569,7 +569,7 @@ causes! {
         what: "The restore left out damaged parts of the backup.",
         why: "Files of the backup were missing, truncated or modified, and the restore was told to skip them.",
         meaning: "The cluster has everything else, and can start. The log of the restore names what it lacks.",
-        remedy: "keep the backup, and read the restore's log and the backup guide's section on damage before you admit users",
+        remedy: "keep the backup, and read the restore's log and the backup guide's section on damage before you admit users; if rows were skipped, run tim repair",
         severity: Stays,
     }
 
@@ -586,10 +586,10 @@ causes! {
     CONVERSATION_DAMAGED = "TIM-S207" {
         name: "conversation_damaged",
         reason: "ConversationDamaged",
-        what: "The rows of a conversation disagree.",
-        why: "A table has lost rows or is older than the others, as after a partial restore or a change by another program.",
+        what: "The rows of a conversation disagree or are damaged.",
+        why: "A row does not decrypt, or a table has lost rows or is older than the others, as after a partial restore or a change by another program.",
         meaning: "Other conversations are not affected. A missing or outdated head is rebuilt from the messages, but a lost friendship or block is not.",
-        remedy: "find out what has changed the tables, and run tim backup, whose log names the conversations that disagree with their messages",
+        remedy: "find out what has changed the tables; tim repair --dry-run lists the damaged and missing messages, and tim repair gives them up",
         severity: Stays,
     }
 
@@ -610,6 +610,26 @@ causes! {
         why: "A node of 0.7.0 or older is running, or a hold or another data centre keeps nodes of 0.8.0 at a lower level.",
         meaning: "This node changes no data and is not ready. The other nodes keep serving.",
         remedy: "return this node to its previous version, upgrade to 0.8.0 without upgrade.hold_feature_level and wait for level 7; or stop all nodes, and then start them with this version",
+        severity: Stays,
+    }
+
+    SPACE_LEFT_TO_CHAT = "TIM-S243" {
+        name: "space_left_to_chat",
+        reason: "SpaceLeftToChat",
+        what: "A job that writes in bulk waits for disk space.",
+        why: "The database's disk has no room for the job beside the reserve for chat, which is 64 MiB to 1 GiB.",
+        meaning: "Chat can use the remaining space. The job keeps its progress, and continues within ten minutes once there is room. An import must be run again.",
+        remedy: "enlarge the database's disk, free space on it, or move a part of its data with tim split",
+        severity: Stays,
+    }
+
+    DAMAGE_FOUND = "TIM-S244" {
+        name: "damage_found",
+        reason: "DamageFound",
+        what: "The databases have damaged or missing rows that were not repaired.",
+        why: "The repair was a dry run, or the rows are not messages, or their key is unknown.",
+        meaning: "Requests that need these rows fail, and backups lack them. The repair's log names the first ones.",
+        remedy: "copy the rows from a restored backup, or give them up with tim repair; add --all for rows that are not messages or have an unknown key",
         severity: Stays,
     }
 }

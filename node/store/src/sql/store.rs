@@ -136,7 +136,8 @@ pub(crate) struct Inner {
     pub(crate) active_key: AtomicU32,
     /// How often a value named a key that is not loaded.
     pub(crate) unknown_keys: AtomicU64,
-    /// The latest conversation that a commit has found damaged, and when.
+    full_disks: AtomicU64,
+    /// The latest conversation that was found damaged, and when.
     pub(crate) latest_damage: Mutex<Option<(tokio::time::Instant, tim_catalogue::Report)>>,
     statements: Arc<AtomicU64>,
     rows: AtomicU64,
@@ -352,6 +353,7 @@ impl Database {
                 awaits_rule: AtomicBool::new(false),
                 active_key: AtomicU32::new(1),
                 unknown_keys: AtomicU64::default(),
+                full_disks: AtomicU64::default(),
                 latest_damage: Mutex::default(),
                 statements: Arc::default(),
                 rows: AtomicU64::default(),
@@ -601,6 +603,12 @@ impl Database {
         self.driver_error(error.into())
     }
 
+    /// Returns how many statements of this handle have failed for lack of space.
+    #[must_use]
+    pub fn full_disks(&self) -> u64 {
+        self.inner.full_disks.load(Ordering::Relaxed)
+    }
+
     /// Converts a driver's error that occurred before the commit.
     pub(crate) fn driver_error(&self, reason: DriverError) -> StoreError {
         let database = self.name().clone();
@@ -641,7 +649,10 @@ impl Database {
                 place,
                 reason,
             },
-            Fault::Full => StoreError::DiskFull { database, place },
+            Fault::Full => {
+                count(&self.inner.full_disks);
+                StoreError::DiskFull { database, place }
+            }
             Fault::Other => StoreError::Engine { database, reason },
         }
     }

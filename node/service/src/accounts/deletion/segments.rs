@@ -14,6 +14,8 @@ use tim_store::segment;
 const FIRST: Duration = Duration::from_mins(10);
 const INTERVAL: Duration = Duration::from_hours(1);
 const PAGE_PAUSE: Duration = Duration::from_millis(100);
+/// About the size of the rows that index one segment.
+const SEGMENT_BYTES: u64 = 1 << 10;
 
 struct Indexing(Arc<Runtime>);
 
@@ -45,6 +47,7 @@ async fn scan(run: &mut Run<'_>) -> Result<(), Stopped> {
         let page = segment::unindexed_logs(&run.store()?, after).await;
         let (mut logs, next) = page.map_err(|error| error.report())?;
         while let Some(log) = logs.pop() {
+            run.admit(SEGMENT_BYTES).await?;
             match segment::index(&run.store()?, log).await {
                 Ok(true) => logs.push(log),
                 Ok(false) => {}

@@ -1,7 +1,7 @@
-//! Disk space that a copy leaves for the chat on its target's disk.
+//! Disk space that a copy or another bulk job leaves for the chat on the disk that it writes to.
 //!
 //! PostgreSQL does not report its free space, and deleting rows returns none before a vacuum. So the
-//! coordinator occupies some space with a temporary table. The server deletes that table when the connection
+//! job's node occupies some space with a temporary table. The server deletes that table when the connection
 //! closes or the server restarts, which needs no statement on a full disk. MySQL and MariaDB need an ordinary
 //! [`table`].
 
@@ -92,7 +92,7 @@ impl Reserve {
                 return Err(error);
             }
             Err(error) => {
-                tracing::info!(database = %database.name(), %error, "the copy continues without a reserve");
+                tracing::info!(database = %database.name(), %error, "bulk writes continue without a disk reserve");
             }
         }
         self.next_check = Some(Instant::now() + CHECK_INTERVAL);
