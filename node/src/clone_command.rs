@@ -68,6 +68,7 @@ async fn needs_binding(database: &Database, cluster: &str) -> Result<bool, Repor
         database.name(),
         database.place()
     );
-    Err(Report::new(&USAGE, observed)
-        .with_remedy("correct the DSN; if it does lead to a copy, first run UPDATE tim_timeline SET server = 'restored' there"))
+    Err(Report::new(&USAGE, observed).with_remedy(
+        "correct the DSN; if it does lead to a copy, first run tim declare-restore with that DSN",
+    ))
 }

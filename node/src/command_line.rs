@@ -1,9 +1,10 @@
-//! `tim-node run | drain --wait | backup | list-backups | verify-backup | restore | clone | admin-token |
-//! admin-password | --dump-config | --version`.
+//! `tim-node run | drain --wait | backup | list-backups | verify-backup | restore | clone | repair |
+//! declare-restore | admin-token | admin-password | --dump-config | --version`.
 
-use crate::backup_commands::BackupCommand;
+use crate::backup_commands::{BackupCommand, Output};
 use crate::process;
 use crate::reload::ConfigSource;
+use crate::repair_commands::{self, RepairArguments};
 use clap::{Args, Parser, Subcommand};
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Read as _};
@@ -68,6 +69,15 @@ enum Command {
         #[arg(long, value_name = "ID")]
         from_cluster: String,
     },
+    /// Replace damaged and missing messages with tombstones, whether or not the cluster is running. Exits
+    /// with 3 if damage remains.
+    Repair(RepairArguments),
+    /// Mark a database as restored from a dump, a snapshot or an archive. Needs no configuration.
+    DeclareRestore {
+        /// The file with the database's DSN, or /dev/stdin.
+        #[arg(long, value_name = "FILE")]
+        dsn_file: PathBuf,
+    },
     /// Create an admin API token. Prints the token once, followed by its entry for admin.tokens_file.
     AdminToken {
         /// Token name, recorded in the audit log.
@@ -128,6 +138,9 @@ pub fn main() -> ExitCode {
             return admin_token(name, (*role).into(), tenant.as_deref());
         }
         Some(Command::AdminPassword { name }) => return admin_password(name),
+        Some(Command::DeclareRestore { dsn_file }) => {
+            return show(repair_commands::declare_restore(dsn_file).map(Some));
+        }
         _ => {}
     }
     let environment: BTreeMap<String, String> = std::env::vars().collect();
@@ -158,8 +171,15 @@ pub fn main() -> ExitCode {
             Err(error) => say(&reported(error), EXIT_FAILED),
         },
         Some(Command::Clone { from_cluster }) => bind_clone(&config, &from_cluster),
+        Some(Command::Repair(arguments)) => show(repair_commands::repair(&config, &arguments).map(Some)),
         Some(Command::Drain { wait, timeout }) => drain(&config, wait, Duration::from_secs(timeout)),
-        Some(Command::AdminToken { .. } | Command::AdminPassword { .. } | Command::Backups(_)) | None => say(
+        Some(
+            Command::AdminToken { .. }
+            | Command::AdminPassword { .. }
+            | Command::DeclareRestore { .. }
+            | Command::Backups(_),
+        )
+        | None => say(
             &Report::new(&causes::USAGE, "no subcommand given").with_remedy("tim-node run --config FILE"),
             EXIT_USAGE,
         ),
@@ -228,14 +248,18 @@ fn admin_password(name: &str) -> ExitCode {
     }
 }
 
-#[allow(clippy::print_stdout, reason = "the result of the command")]
 fn backups(command: &BackupCommand, source: &Source, environment: &BTreeMap<String, String>) -> ExitCode {
     let config =
         match tim_config::merge(&source.config, environment).and_then(|config| command.configure(config)) {
             Ok(config) => config,
             Err(error) => return say(error.report(), EXIT_USAGE),
         };
-    match command.run(&config) {
+    show(command.run(&config))
+}
+
+#[allow(clippy::print_stdout, reason = "the result of the command")]
+fn show(result: anyhow::Result<Option<Output>>) -> ExitCode {
+    match result {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(output)) => {
             println!("{}", output.document);

@@ -34,6 +34,7 @@ mod reason;
 mod rebalance;
 mod recorded_settings;
 mod reload;
+mod repair_commands;
 mod repartition;
 mod rewind;
 mod row_expiry;

@@ -28,7 +28,8 @@ mod system;
 mod tables;
 
 pub use maintenance::{
-    backup, expired_rows, expiry, import, packing, probe, repartition, retention, rewind, rotation, sample,
+    backup, expired_rows, expiry, import, packing, probe, repair, repartition, retention, rewind, rotation,
+    sample,
 };
 pub use operations::{
     account, append, backlog, erase, gap, heads, history, inbox, load, replication, sent, skip,

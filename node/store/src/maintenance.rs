@@ -7,6 +7,7 @@ pub mod expiry;
 pub mod import;
 pub mod packing;
 pub mod probe;
+pub mod repair;
 pub mod repartition;
 pub mod retention;
 pub mod rewind;

@@ -11,6 +11,7 @@ pub(crate) mod column;
 pub(crate) mod conditional;
 pub mod connection;
 pub(crate) mod contents;
+pub(crate) mod damage;
 pub(crate) mod decode;
 pub(crate) mod disk;
 pub(crate) mod drain;

@@ -202,6 +202,8 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         }
         Verb::Acknowledge(it) => verbs::acknowledge::run(terminal, global, plugin, &it).await,
         Verb::Switchover(it) => verbs::switchover::run(terminal, global, plugin, &it).await,
+        Verb::Repair(it) => verbs::repair::run(terminal, global, plugin, &it).await,
+        Verb::DeclareRestore(it) => verbs::repair::declare_restore(terminal, global, &it).await,
         Verb::Rebalance(once) => verbs::rebalance::run(terminal, global, plugin, &once).await,
         Verb::Rotate(rotate) => verbs::rotate::run(terminal, global, plugin, &rotate).await,
         Verb::Backup(backup) => verbs::backup::run(terminal, global, plugin, &backup).await,

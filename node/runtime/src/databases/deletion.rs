@@ -25,7 +25,7 @@ forward! {
         => deletion::pending, read(account.as_bytes());
     pub fn detach_from_chat(conversation: &ConversationId) -> ()
         => erase::detach_from_chat, write(&conversation.0);
-    pub fn erase_entries(conversation: &ConversationId, deletion: &Deletion, behind: Seq) -> Option<Seq>
+    pub fn erase_entries(conversation: &ConversationId, deletion: &Deletion, behind: Seq) -> erase::ErasedPage
         => erase::entries, write(&conversation.0);
     pub fn erase_room_details(conversation: &ConversationId, behind: Seq) -> Option<Seq>
         => erase::room_details, write(&conversation.0);

@@ -65,6 +65,7 @@ pub use rewind::{
     FenceRepair, abort_repartitions, clean_leftover, current_fences, is_discarded, leftovers, repair_fence,
 };
 pub use vacuum::{needs_vacuum, reclaim_space, shrink_files};
+pub use verified::accept_target;
 
 /// Attempts to find a fence that is being split concurrently.
 const MAX_LOOKS: u32 = 3;

@@ -23,7 +23,9 @@ use crate::system::{journal, migration};
 use crate::tables::deletion;
 use proof::continuity_in;
 
-pub use clone::{Ancestry, ancestry, bind_clone, decrypt_dsn, dsn_key_generation, encrypt_dsn, is_copy};
+pub use clone::{
+    Ancestry, ancestry, bind_clone, declare_restore, decrypt_dsn, dsn_key_generation, encrypt_dsn, is_copy,
+};
 pub use proof::{check_all_receipts, check_earlier_receipts, claim, continuity, has_old_receipts, note_loss};
 pub use scan::{ChangedConversation, ScanPosition, ScannedPage, changed_conversations};
 pub use writers::{

@@ -43,7 +43,7 @@ use load::{Loaded, Target, at, load, members_of, targets_of};
 use signed::{load_twins, write_signed};
 use write::write_appended;
 
-pub use damage::recent_damage;
+pub use crate::sql::damage::recent_damage;
 pub use disk_full::refuse_for_full_disk;
 
 /// After this many failures of the shared transaction, each conversation gets its own, so that one cannot

@@ -41,7 +41,7 @@ use crate::tables::{conversation, key_epoch, replica};
 pub use cursors::remove_cursors;
 pub use deleted_room::{RoomErasure, count_earlier_rooms, queue_earlier_rooms, room_content};
 pub use details::room_details;
-pub use entries::entries;
+pub use entries::{ErasedPage, entries};
 pub use freed_id::hide_history;
 pub use lost::{count_lost, delete_lost, lost_accounts, reserve_lost, reserved_accounts};
 pub use removal::{finish_deletion, remove_conversation, remove_devices, remove_listing, remove_traces};

@@ -15,6 +15,7 @@ mod lookup;
 mod packed;
 mod page;
 mod repack;
+mod repair;
 
 use tim_core::id::Seq;
 
@@ -32,6 +33,7 @@ pub(crate) use packed::{packed_by_key, with_blocks};
 pub(crate) use page::{Allowance, Page};
 pub use repack::Packed;
 pub(crate) use repack::{Packable, pack};
+pub(crate) use repair::{Repair, Repaired};
 
 /// The cap on the entries that one call returns.
 pub(crate) const MAX_ENTRIES: u32 = 500;

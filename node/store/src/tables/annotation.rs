@@ -10,6 +10,7 @@ use tim_core::id::{Seq, Slot};
 
 use crate::sql::column::{KeyedId, RowSlot, Sealed};
 use crate::sql::contents::Fields;
+use crate::sql::damage::Damage;
 use crate::sql::entity::{self, ANNOTATION};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
@@ -129,17 +130,22 @@ pub(crate) async fn scrub(
     (mut after, until): (Seq, Seq),
     deletion: &Deletion,
     erased: &[Seq],
+    damage: &mut Damage,
 ) -> Result<Vec<Seq>, StoreError> {
     let mut orphans = Vec::new();
     loop {
         let mut values = params![slot, conversation];
         values.extend(params![after, until]);
         let condition = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
-        let piece = transaction.find_piece(condition, "seq", values).await?;
+        let piece = transaction
+            .find_piece::<entity::Annotation>(condition, "seq", values)
+            .await?;
         let mut changed = Vec::new();
         for row in piece.rows {
-            let mut row = decode_row(&transaction.database, row)?;
-            after = row.seq;
+            after = Seq(row.seq.unsigned_abs());
+            let Some(mut row) = damage.pass(decode_row(&transaction.database, row))? else {
+                continue;
+            };
             if erased.contains(&row.seq) {
                 orphans.extend(std::mem::take(&mut row.annotations).places());
                 changed.push(row);

@@ -6,11 +6,9 @@
 use tim_core::id::Slot;
 
 use crate::sql::column::{KeyedId, RowSlot};
-use crate::sql::entity::{self, CONVERSATION, MESSAGE};
+use crate::sql::entity::{self, MESSAGE};
 use crate::sql::error::StoreError;
-use crate::sql::integrity::shown_key;
 use crate::sql::keys::RowKey;
-use crate::sql::model::Model as _;
 use crate::sql::param::params;
 use crate::sql::schema::{ENCRYPTED, LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::transaction::Transaction;
@@ -19,11 +17,6 @@ use crate::tables::replica;
 /// The conversation's other rows are replaced only by higher versions, and some commits raise the version
 /// without an entry. A rebuilt row therefore skips far more versions than can have followed its last entry.
 const SKIPPED_VERSIONS: i64 = 1 << 24;
-
-/// Names a conversation by its primary key, which reveals no account.
-pub(crate) fn shown_conversation(key: (Slot, RowKey)) -> String {
-    shown_key(&CONVERSATION, &entity::Conversation::key_cells(key))
-}
 
 /// Returns the row that ends at the conversation's last entry, or `None` if the `stored` one covers it. The
 /// caller has locked that row.

@@ -5,7 +5,7 @@
 //! needless row only costs a read.
 //!
 //! A notice in a direct conversation does not name its recipient. Its segment is listed under the system's
-//! account, and every deletion reads it.
+//! account, and every deletion reads it. The same goes for a segment with a damaged row, in a room too.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ use tim_core::id::{AccountId, Seq, Slot};
 use tim_core::placement::SLOT_COUNT;
 
 use crate::sql::column::{KeyedId, RowSlot};
+use crate::sql::damage::Damage;
 use crate::sql::decode::result_columns;
 use crate::sql::entity::{self, CONVERSATION, SEGMENT_ACCOUNT};
 use crate::sql::error::StoreError;
@@ -206,13 +207,16 @@ pub(crate) async fn accounts_in(
     let values = |behind| key_values(log.key, &[behind, until]);
     let mut accounts = BTreeSet::new();
     let mut concerns_both = false;
+    let mut damage = Damage::default();
     let piece = Piece {
         until: Seq(until),
         ..Piece::all_after(Seq(behind))
     };
     let entries = log::list(transaction, log.key, piece, SEGMENT as u32, Content::All).await?;
     for stored in entries.into_iter().filter_map(|entry| entry.small) {
-        let (entry, _) = database.hashed_entry(&log.key.1, stored)?;
+        let Some((entry, _)) = damage.pass(database.hashed_entry(&log.key.1, stored))? else {
+            continue;
+        };
         concerns_both |= !log.is_room() && entry.kind.concerns_both_parties();
         accounts.insert(entry.sender);
         accounts.extend(entry.audience);
@@ -222,20 +226,26 @@ pub(crate) async fn accounts_in(
             .find_where::<entity::Event>(within, values(behind))
             .await?
         {
-            let record = replica::event_record(database, &log.key.1, (row.event.0, row.sealed))?;
-            accounts.extend(record.accounts().into_iter().cloned());
+            let record = replica::event_record(database, &log.key.1, (row.event.0, row.sealed));
+            if let Some(record) = damage.pass(record)? {
+                accounts.extend(record.accounts().into_iter().cloned());
+            }
         }
     }
     accounts.remove(&AccountId::system());
     accounts.extend(concerns_both.then(AccountId::system));
     loop {
-        let piece = transaction.find_piece(within, "seq", values(behind)).await?;
+        let piece = transaction
+            .find_piece::<entity::Annotation>(within, "seq", values(behind))
+            .await?;
         for row in piece.rows {
-            let row = annotation::decode_row(database, row)?;
-            behind = row.seq.0;
-            accounts.extend(row.annotations.reactions.into_keys());
+            behind = row.seq.unsigned_abs();
+            if let Some(row) = damage.pass(annotation::decode_row(database, row))? {
+                accounts.extend(row.annotations.reactions.into_keys());
+            }
         }
         if piece.last {
+            accounts.extend(damage.report(database, log.key).map(|_| AccountId::system()));
             return Ok(accounts);
         }
     }
@@ -253,8 +263,7 @@ pub(crate) async fn skip_segments(
     };
     let text = "SELECT last_seq FROM tim_segment_account WHERE slot = ? AND conversation = ? AND last_seq > ? \
                 AND pseudonym = ? ORDER BY last_seq LIMIT 1";
-    let mut names = vec![account.clone()];
-    names.extend((!log.is_room()).then(AccountId::system));
+    let names = [account.clone(), AccountId::system()];
     let mut start = indexed;
     for name in &names {
         let mut values = key_values(log.key, &[behind.0]);
@@ -264,6 +273,17 @@ pub(crate) async fn skip_segments(
         start = last_seq.map_or(start, |last_seq| start.min(last_seq.saturating_sub(SEGMENT)));
     }
     Ok(Seq(start.max(behind.0)))
+}
+
+/// Makes every deletion read the segment of `seq`, because it has a damaged row.
+pub(crate) async fn mark_damaged(
+    transaction: &mut Transaction,
+    key: (Slot, RowKey),
+    seq: Seq,
+) -> Result<(), StoreError> {
+    let last_seq = seq.0.next_multiple_of(SEGMENT);
+    let row = segment_row(&transaction.database, key, &AccountId::system(), last_seq);
+    transaction.insert_absent(vec![row]).await.map(drop)
 }
 
 /// Deletes an account's rows, once the conversation no longer names it.

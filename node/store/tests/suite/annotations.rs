@@ -281,7 +281,8 @@ async fn retention_and_account_deletion_remove_annotations(engine: Engine) {
         while let Some(seq) = behind {
             behind = erase::entries(&site.database, EPOCH, &pair.id, &deletion, seq)
                 .await
-                .unwrap();
+                .unwrap()
+                .next;
         }
         for (seq, expected) in (3..).zip(expected) {
             assert_eq!(

@@ -153,6 +153,7 @@ async fn delete(database: &Database, deletion: &Deletion) {
         while let Some(last) = erase::entries(database, EPOCH, &listed.conversation, deletion, behind)
             .await
             .unwrap()
+            .next
         {
             behind = last;
         }

@@ -255,7 +255,7 @@ impl World<'_> {
                 let mut next = Some(Seq(0));
                 while let Some(behind) = next {
                     let erased = erase::entries(database, EPOCH, &id, &deletion, behind);
-                    next = erased.await.unwrap();
+                    next = erased.await.unwrap().next;
                 }
             }
             Step::RemoveTraces(which) => {

@@ -122,7 +122,8 @@ pub(crate) async fn erase(database: &Database, conversation: ConversationId, nam
     while let Some(seq) = behind {
         behind = erase::entries(database, EPOCH, &conversation, &deletion, seq)
             .await
-            .unwrap();
+            .unwrap()
+            .next;
     }
 }
 

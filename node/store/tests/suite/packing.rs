@@ -98,7 +98,8 @@ async fn erase_account(database: &Database, conversation: ConversationId, accoun
     while let Some(behind) = next {
         next = erase::entries(database, EPOCH, &conversation, &deletion, behind)
             .await
-            .unwrap();
+            .unwrap()
+            .next;
     }
 }
 

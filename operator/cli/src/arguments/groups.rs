@@ -33,6 +33,8 @@ const GROUPS: &[(&str, &[&str])] = &[
             "restore",
             "recover",
             "replace",
+            "repair",
+            "declare-restore",
             "switchover",
             "acknowledge",
         ],
@@ -62,8 +64,12 @@ pub(super) fn help_template(command: &Command) -> String {
         for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = subcommand.get_about().map(ToString::to_string);
             let lines = wrap(&about.unwrap_or_default(), COLUMNS - NAME_COLUMNS - 2);
-            for (index, line) in lines.iter().enumerate() {
-                let name = if index == 0 { subcommand.get_name() } else { "" };
+            let mut name = subcommand.get_name();
+            if name.len() >= NAME_COLUMNS {
+                let _ = writeln!(template, "  {}", std::mem::take(&mut name));
+            }
+            for line in &lines {
+                let name = std::mem::take(&mut name);
                 let _ = writeln!(template, "  {name:NAME_COLUMNS$}{line}");
             }
         }

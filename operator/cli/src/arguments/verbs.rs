@@ -8,6 +8,7 @@ use super::bench::BenchArguments;
 use super::bulk_import::BulkImportArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
 use super::network::NetworkArguments;
+use super::repair::{DeclareRestoreArguments, RepairArguments};
 use super::repartition::{
     DatabaseArguments, DivideArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
@@ -151,6 +152,21 @@ Examples
   tim switchover chat d0                   then switch d0 to its standby within 10 minutes
   kubectl tim switchover chat d0 -n chat   the same on Kubernetes")]
     Switchover(SwitchoverArguments),
+    /// Replace damaged and missing messages with tombstones
+    #[command(before_help = "\
+Examples
+  tim repair chat --dry-run            list the damage
+  tim repair chat                      give it up, so that delivery and erasure continue
+  kubectl tim repair chat -n chat      the same on Kubernetes, in a node's pod
+It reads every row, beside chat. The exit code is 3 if damage remains.")]
+    Repair(RepairArguments),
+    /// Mark a database as restored from a dump, a snapshot or an archive
+    #[command(before_help = "\
+Examples
+  tim declare-restore postgres://USER:PASSWORD@HOST:5432/d0
+  tim declare-restore - < d0.dsn       keep the password out of the command line
+It connects to the database itself, so the nodes may be stopped. They then report a rewind.")]
+    DeclareRestore(DeclareRestoreArguments),
     /// Replace a node and its volume on Kubernetes
     #[command(before_help = "\
 Examples

@@ -3,6 +3,7 @@
 mod backups;
 mod inspect;
 mod listener;
+mod node_command;
 mod volumes;
 
 pub use listener::ForwardedListener;

@@ -3,7 +3,7 @@
 
 pub mod list;
 mod markers;
-mod node;
+pub(super) mod node;
 mod restore;
 
 pub(super) use markers::{abandon_restores, check_restore_finished};

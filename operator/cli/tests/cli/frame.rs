@@ -34,7 +34,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 64] = [
+const CALLS: [&[&str]; 66] = [
     &[],
     &["--help"],
     &["--version"],
@@ -74,6 +74,8 @@ const CALLS: [&[&str]; 64] = [
     &["recover", "chat", "--dry-run"],
     &["acknowledge", "chat", "--dry-run"],
     &["switchover", "chat", "d0"],
+    &["repair", "--help"],
+    &["declare-restore", "--help"],
     &["rotate", "--help"],
     &["split", "chat", "--at", "100"],
     &["chat", "--as", "alice", "bob"],

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::placement;
@@ -112,8 +113,9 @@ impl Erasure {
                 stopped => return stopped,
             }
         }
+        self.remove_own_conversations(run).await?;
         if is_complete {
-            self.finish(run, deletion).await?;
+            self.finish(deletion).await?;
             runtime.metrics.account_deleted();
             tracing::info!("an account has been deleted");
         }
@@ -132,7 +134,7 @@ impl Erasure {
         let conversation = &listed.conversation;
         // Repeated, because a request may have been in flight when the account was first detached.
         detach_one(runtime, deletion, listed).await?;
-        self.erase_entries(run, deletion, conversation).await?;
+        let mut damage = self.erase_entries(run, deletion, conversation).await?;
         self.remove_grants(run, deletion, conversation).await?;
         if let Some(senders) = abandoned::deleted_senders(runtime, deletion, listed).await? {
             for account in senders {
@@ -141,13 +143,17 @@ impl Erasure {
                     ..deletion.clone()
                 };
                 self.remove_grants(run, &earlier, conversation).await?;
-                self.erase_entries(run, &earlier, conversation).await?;
+                damage = damage.or(self.erase_entries(run, &earlier, conversation).await?);
             }
             let mut behind = matches!(listed.what, Listed::Room(_)).then_some(Seq(0));
             while let Some(seq) = behind {
                 behind = databases.erase_room_details(conversation, seq).await?;
                 run.pace_at(placement::slot(&conversation.0)).await?;
             }
+        }
+        // The conversation stays listed until its damaged rows have been put back or repaired.
+        if let Some(report) = damage {
+            return Err(report.into());
         }
         notify_others(runtime, deletion, listed);
         done(databases.remove_traces(conversation, account).await?)?;
@@ -170,21 +176,31 @@ impl Erasure {
         )
     }
 
+    /// Erases all intact entries, and returns the first damage. The position stays before that.
     async fn erase_entries(
         &self,
         run: &mut Run<'_>,
         deletion: &Deletion,
         conversation: &ConversationId,
-    ) -> Result<(), Stopped> {
+    ) -> Result<Option<Report>, Stopped> {
         let databases = &self.accounts.runtime.databases;
+        let mut damage = None;
+        let mut past_damage = None;
         loop {
             let log = self.log_key(deletion, conversation);
-            let behind = self.positions.lock().get(&log).copied().unwrap_or(Seq(0));
-            let Some(next) = databases.erase_entries(conversation, deletion, behind).await? else {
-                return Ok(());
+            let stored = self.positions.lock().get(&log).copied();
+            let behind = past_damage.or(stored).unwrap_or(Seq(0));
+            let page = databases.erase_entries(conversation, deletion, behind).await?;
+            damage = damage.or(page.damage);
+            let Some(next) = page.next else {
+                return Ok(damage);
             };
-            self.positions.lock().insert(log, next);
-            run.set_position([&log[..], &next.0.to_be_bytes()].concat());
+            if damage.is_some() {
+                past_damage = Some(next);
+            } else {
+                self.positions.lock().insert(log, next);
+                run.set_position([&log[..], &next.0.to_be_bytes()].concat());
+            }
             run.pace_at(placement::slot(&conversation.0)).await?;
         }
     }
@@ -202,10 +218,10 @@ impl Erasure {
         Ok(())
     }
 
-    async fn finish(&self, run: &mut Run<'_>, deletion: &Deletion) -> Result<(), Stopped> {
+    /// No other account can read these two, so they are removed even if sent messages are kept.
+    async fn remove_own_conversations(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let databases = &self.accounts.runtime.databases;
         let account = &self.account;
-        // No other account can read these two, so they are removed even if sent messages are kept.
         for conversation in [
             placement::system_conversation(account),
             placement::direct_conversation(account, account),
@@ -214,6 +230,12 @@ impl Erasure {
                 run.pace_at(placement::slot(&conversation.0)).await?;
             }
         }
+        Ok(())
+    }
+
+    async fn finish(&self, deletion: &Deletion) -> Result<(), Stopped> {
+        let databases = &self.accounts.runtime.databases;
+        let account = &self.account;
         done(databases.remove_reports_about(account).await?)?;
         // A damaged list must not hold up the deletion, and the user of a lost account may sign on again.
         let identities = match databases.device_list(account).await {

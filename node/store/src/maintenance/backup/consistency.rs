@@ -10,6 +10,7 @@ use tim_core::id::Slot;
 
 use super::restore::{ALL_SLOTS, Change, Writer, report};
 use super::view::View;
+use crate::sql::damage::shown_conversation;
 use crate::sql::entity::{self, CONVERSATION, MESSAGE};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -19,7 +20,7 @@ use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::schema::LANE;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::head::{rebuilt_row, shown_conversation};
+use crate::tables::head::rebuilt_row;
 
 const PAGE_CONVERSATIONS: usize = 1_024;
 const PAGE_ENTRIES: usize = 4_096;

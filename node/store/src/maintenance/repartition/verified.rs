@@ -8,13 +8,28 @@ use tim_core::id::Epoch;
 use super::checkpoint::{CHECKPOINTS, delete_checkpoints};
 use crate::sql::entity::MOVING;
 use crate::sql::error::StoreError;
+use crate::sql::fence::Access;
 use crate::sql::param::params;
 use crate::sql::scan::Position;
 use crate::sql::schema::{CHANGE, Table};
+use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
 use crate::system::table_checks::Tables;
 
 const PREFIX: &str = "/verified/";
+
+/// Lets the cleanup of a repartition continue although its target lacks rows. Returns `false` if the database
+/// is the target of none.
+pub async fn accept_target(target: &Database) -> Result<bool, StoreError> {
+    let deleted = target.transact(Access::Write, async |transaction| {
+        let text = "DELETE FROM tim_copy WHERE operation LIKE ?";
+        let values = params![format!("{PREFIX}%").as_str()];
+        transaction
+            .run(summary("DELETE", CHECKPOINTS), text, values)
+            .await
+    });
+    Ok(deleted.await? > 0)
+}
 
 /// How far a table has been verified again.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crate::sql::schema::JOURNAL;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::timeline::TABLE;
-use crate::sql::transaction::summary;
+use crate::sql::transaction::{Transaction, summary};
 use crate::system::migration::{self, GENERATION_ROW, GROUP_ROW};
 
 /// What a database records of the cluster that has used it.
@@ -117,6 +117,30 @@ pub async fn is_copy(database: &Database) -> Result<bool, StoreError> {
         .await
 }
 
+/// Makes the nodes treat the database as restored, whichever cluster it belongs to. Returns `false` if it has
+/// no timeline.
+pub async fn declare_restore(database: &Database) -> Result<bool, StoreError> {
+    if migration::is_missing_file(database) {
+        return Ok(false);
+    }
+    database
+        .transact(Access::Write, async |transaction| {
+            if !migration::has_table(transaction, TABLE).await? {
+                return Ok(false);
+            }
+            mark_restored(transaction).await.map(|()| true)
+        })
+        .await
+}
+
+async fn mark_restored(transaction: &Transaction) -> Result<(), StoreError> {
+    let text = "UPDATE tim_timeline SET server = ? WHERE id = 1";
+    transaction
+        .run(summary("UPDATE", TABLE), text, params![RESTORED])
+        .await
+        .map(drop)
+}
+
 /// Binds the database to another cluster, which will found its own control group and treat the data as
 /// restored.
 pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreError> {
@@ -127,10 +151,7 @@ pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreE
             transaction
                 .run(summary("UPDATE", "tim_binding"), text, params![cluster])
                 .await?;
-            let text = "UPDATE tim_timeline SET server = ? WHERE id = 1";
-            transaction
-                .run(summary("UPDATE", TABLE), text, params![RESTORED])
-                .await?;
+            mark_restored(transaction).await?;
             let text = "DELETE FROM tim_bootstrap";
             transaction
                 .run(summary("DELETE", "tim_bootstrap"), text, Vec::new())

@@ -3,13 +3,9 @@
 //! A position that is already taken looks like contention or like a rejected statement. Both would count
 //! against the database, and so against every other conversation in it.
 
-use std::sync::PoisonError;
-use std::time::Duration;
-
-use tim_catalogue::{Report, storage};
 use tim_core::conversation::{ConversationBatch, ConversationOutcome};
-use tokio::time::Instant;
 
+use crate::sql::damage::record;
 use crate::sql::entity::{self, CONVERSATION, EVENT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -17,22 +13,7 @@ use crate::sql::param::params;
 use crate::sql::schema::LANE;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::head::{rebuilt_row, shown_conversation};
-
-/// How long the latest damaged conversation is reported.
-const REPORTED_FOR: Duration = Duration::from_secs(15 * 60);
-
-/// Returns the latest conversation that this node's commits have recently found damaged.
-#[must_use]
-pub fn recent_damage(database: &Database) -> Option<Report> {
-    let latest = database
-        .inner
-        .latest_damage
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
-    let (found_at, report) = latest.as_ref()?;
-    (found_at.elapsed() < REPORTED_FOR).then(|| report.clone())
-}
+use crate::tables::head::rebuilt_row;
 
 /// Repairs the conversation of a batch that has failed with `error`. The outcome is a conflict, which makes
 /// its home reload it and resend in order.
@@ -63,7 +44,7 @@ pub(super) async fn repair_after_failure(
             "had the head {} but entries up to {}, and was repaired",
             ends.head, ends.last_entry
         );
-        record(database, batch, &problem);
+        record(database, database.key_of(&batch.conversation), &problem);
         let known = vec![None; batch.submissions.len()];
         return Ok(ConversationOutcome::Conflict { known });
     }
@@ -73,7 +54,7 @@ pub(super) async fn repair_after_failure(
             "has the head {} but events up to {}, and accepts no messages",
             ends.head, ends.last_event
         );
-        record(database, batch, &problem);
+        record(database, database.key_of(&batch.conversation), &problem);
         return Err(database.corrupt(&EVENT, "it is beyond the head of its conversation"));
     }
     Err(error)
@@ -120,22 +101,4 @@ async fn raise_head(transaction: &mut Transaction, batch: &ConversationBatch) ->
     } else {
         transaction.insert_new(vec![row]).await
     }
-}
-
-fn record(database: &Database, batch: &ConversationBatch, problem: &str) {
-    let conversation = shown_conversation(database.key_of(&batch.conversation));
-    let observed = format!(
-        "database {}: the conversation at {conversation} {problem}",
-        database.name()
-    );
-    let report = Report::new(&storage::CONVERSATION_DAMAGED, observed);
-    if recent_damage(database).as_ref() != Some(&report) {
-        tracing::warn!(code = report.cause().code, "{report}");
-    }
-    let mut latest = database
-        .inner
-        .latest_damage
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
-    *latest = Some((Instant::now(), report));
 }

@@ -14,6 +14,7 @@ use super::Prepared;
 use super::events::{event_query, known_events};
 use crate::sql::admit::{Admitted, BY_CONVERSATION};
 use crate::sql::column::Sealed;
+use crate::sql::damage::Damage;
 use crate::sql::dsn::Engine;
 use crate::sql::entity::{CONVERSATION, MEMBER, MESSAGE, REPLICA};
 use crate::sql::entry::{SizedEntry, StoredEntry};
@@ -455,36 +456,49 @@ pub(super) async fn targets_at(
         if let Some((sized, form, annotations)) = found
             && let Some(stored) = transaction.stored_entry(&one.batch.conversation, sized).await?
         {
-            let target = decode_target(transaction, &one.conversation, stored, form, annotations)?;
-            targets.push((*place, target));
+            let mut damage = Damage::default();
+            let target = decode_target(
+                transaction,
+                &one.conversation,
+                (stored, form),
+                annotations,
+                &mut damage,
+            )?;
+            targets.extend(target.map(|target| (*place, target)));
+            damage.report(&transaction.database, (one.slot, one.conversation));
         }
     }
     Ok(targets)
 }
 
+/// A damaged message counts as a missing one, so that only the submission that names it is refused. Damaged
+/// annotations count as empty, so that their message can still be revoked.
 fn decode_target(
     transaction: &Transaction,
     conversation: &RowKey,
-    stored: StoredEntry,
-    form: Form,
+    (stored, form): (StoredEntry, Form),
     annotations: Option<(Sealed, i64)>,
-) -> Result<Target, StoreError> {
-    let (mut known, entry) = transaction.database.known_entry(conversation, stored)?;
+    damage: &mut Damage,
+) -> Result<Option<Target>, StoreError> {
+    let Some((mut known, entry)) = damage.pass(transaction.database.known_entry(conversation, stored))?
+    else {
+        return Ok(None);
+    };
     known.body = None;
     let annotations = match annotations {
-        Some((sealed, version)) => Some((
-            annotation::decrypt(&transaction.database, conversation, known.seq, sealed)?,
-            version,
-        )),
+        Some((sealed, version)) => {
+            let opened = annotation::decrypt(&transaction.database, conversation, known.seq, sealed);
+            Some((damage.pass(opened)?.unwrap_or_default(), version))
+        }
         None => None,
     };
-    Ok(Target {
+    Ok(Some(Target {
         known,
         form,
         tombstone: entry.erased(),
         small: (entry.body.len() <= SMALL_BYTES).then_some(entry),
         annotations,
-    })
+    }))
 }
 
 /// Returns the query for the cursors in new direct conversations. Rooms are skipped, because they may have

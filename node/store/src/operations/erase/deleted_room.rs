@@ -18,12 +18,13 @@ use tim_federation::RoomName;
 use super::details::{find_room, replace_profile, scrub_profile};
 use super::entries::{replace_entries, replacement};
 use crate::sql::contents::unless_damaged;
+use crate::sql::damage::Damage;
 use crate::sql::entity::{self, ROOM, SEGMENT_ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
 use crate::sql::index_row::{IndexRow, Kind};
 use crate::sql::keys::RowKey;
-use crate::sql::log;
+use crate::sql::log::{self, Repair};
 use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -118,6 +119,7 @@ async fn erase_page(
     let key = transaction.database.key_of(id);
     let mut tombstones = Vec::new();
     let mut mentioned = BTreeSet::new();
+    let mut damage = Damage::default();
     for old in log::rewritable_within(transaction, key, (behind, until)).await? {
         let erase = |entry: &Entry| {
             if !entry.kind.ends_with_room() {
@@ -127,7 +129,23 @@ async fn erase_page(
             mentioned.extend(rows.into_iter().map(|row| row.pseudonym.0));
             entry.without_account(&entry.sender, SentMessages::Erased, true)
         };
-        tombstones.extend(replacement(transaction, key, old, state.version, erase)?);
+        let replaced = replacement(transaction, key, old, state.version, erase);
+        tombstones.extend(damage.pass(replaced)?.flatten());
+    }
+    // Nothing in a deleted room is worth keeping for a repair from a backup.
+    if damage.report(&transaction.database, key).is_some() {
+        let repair = Repair {
+            key,
+            head: until,
+            version: state.version.0.cast_signed(),
+            timestamp_ns: state.last_timestamp_ns,
+            unknown_keys: true,
+            writes: true,
+        };
+        let mut next = Some(behind);
+        while let Some(behind) = next.filter(|behind| *behind < until) {
+            next = repair.step(transaction, behind).await?.next;
+        }
     }
     if !tombstones.is_empty() {
         replace_entries(transaction, tombstones).await?;

@@ -1,10 +1,11 @@
 //! Erases the topic and the other details of a room whose last member has been deleted.
 
-use tim_core::conversation::{ConversationState, Room, RoomProfile, Write};
+use tim_core::conversation::{ConversationState, EventRecord, Room, RoomProfile, Write};
 use tim_core::id::{ConversationId, Epoch, Seq, Slot};
 
 use super::entries::scrub_events;
 use super::room::replace_room;
+use crate::sql::damage::Damage;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
@@ -72,14 +73,17 @@ pub(super) async fn scrub_profile(
     id: &ConversationId,
     range: (Seq, Seq),
 ) -> Result<(), StoreError> {
-    scrub_events(transaction, id, range, &|record| {
+    let change = |record: &EventRecord| {
         let mut left = record.clone();
         left.header
             .writes
             .retain(|write| !matches!(write, Write::Profile(_)));
         (left != *record).then_some(left)
-    })
-    .await
+    };
+    let mut damage = Damage::default();
+    scrub_events(transaction, id, range, &change, &mut damage).await?;
+    damage.report(&transaction.database, transaction.database.key_of(id));
+    Ok(())
 }
 
 /// Replaces the details in the row of a locked room.

@@ -1,8 +1,10 @@
 //! Erases a deleted account's messages, one page of a conversation at a time.
 
+use tim_catalogue::Report;
 use tim_core::conversation::{ConversationState, Entry, EntryKind, EventRecord, SentMessages};
-use tim_core::id::{ConversationId, Epoch, Seq, Slot, Version};
+use tim_core::id::{AccountId, ConversationId, Epoch, Seq, Slot, Version};
 
+use crate::sql::damage::Damage;
 use crate::sql::entity;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -31,15 +33,33 @@ enum Next {
     Erase(Seq),
 }
 
-/// Erases an account from the next page of entries after `behind` that may name it. Returns the position to
-/// continue at, which may be the same, or `None` at the end. Safe to repeat.
+/// The result of one step of [`entries`].
+#[derive(Debug, Default)]
+pub struct ErasedPage {
+    /// The position to continue at, which may be the same, or `None` at the end.
+    pub next: Option<Seq>,
+    /// A damaged row that it has passed over. That may hold the account's text, so the erasure is complete
+    /// only once the step has been repeated without damage.
+    pub damage: Option<Report>,
+}
+
+impl ErasedPage {
+    fn until(next: Seq) -> Self {
+        Self {
+            next: Some(next),
+            damage: None,
+        }
+    }
+}
+
+/// Erases an account from the next page of entries after `behind` that may name it. Safe to repeat.
 pub async fn entries(
     database: &Database,
     epoch: Epoch,
     conversation: &ConversationId,
     deletion: &Deletion,
     behind: Seq,
-) -> Result<Option<Seq>, StoreError> {
+) -> Result<ErasedPage, StoreError> {
     let key = database.key_of(conversation);
     let next = database.transact(Access::Read, async |transaction| {
         transaction
@@ -48,9 +68,11 @@ pub async fn entries(
         next_to_erase(transaction, key, deletion, behind).await
     });
     let behind = match next.await? {
-        Next::Index if segment::index(database, KeyCursor(key)).await? => return Ok(Some(behind)),
+        Next::Index if segment::index(database, KeyCursor(key)).await? => {
+            return Ok(ErasedPage::until(behind));
+        }
         Next::Index => behind,
-        Next::Skip(until) => return Ok(Some(until)),
+        Next::Skip(until) => return Ok(ErasedPage::until(until)),
         Next::Erase(behind) => behind,
     };
     database
@@ -86,9 +108,9 @@ async fn next_to_erase(
     // The last page always takes the lock, which ends the erasure also in a room that keeps growing.
     if let Some(until) = segment::end_of_piece(transaction, key, behind).await?
         && until.0 < log.head
-        && !segment::accounts_in(transaction, &log, behind.0, until.0)
+        && segment::accounts_in(transaction, &log, behind.0, until.0)
             .await?
-            .contains(&deletion.account)
+            .is_disjoint(&[deletion.account.clone(), AccountId::system()].into())
     {
         return Ok(Next::Skip(until));
     }
@@ -129,16 +151,17 @@ async fn entries_in(
     conversation: &ConversationId,
     deletion: &Deletion,
     behind: Seq,
-) -> Result<Option<Seq>, StoreError> {
+) -> Result<ErasedPage, StoreError> {
     // This lock excludes concurrent revocations.
     let Some((state, is_room)) = conversation::lock(transaction, conversation).await? else {
-        return Ok(None);
+        return Ok(ErasedPage::default());
     };
     let key = transaction.database.key_of(conversation);
     let Some(until) = segment::end_of_piece(transaction, key, behind).await? else {
         finish_erasure(transaction, conversation, deletion, &(state, is_room)).await?;
-        return Ok(None);
+        return Ok(ErasedPage::default());
     };
+    let mut damage = Damage::default();
     let mut changed = Vec::new();
     let mut erased = Vec::new();
     let mut erases_content = false;
@@ -146,7 +169,8 @@ async fn entries_in(
         let seq = old.stored.seq;
         let kind = EntryKind::from_code(old.stored.code);
         let change = |entry: &Entry| entry.without_account(&deletion.account, deletion.sent, is_room);
-        if let Some(replacement) = replacement(transaction, key, old, state.version, change)? {
+        let replaced = replacement(transaction, key, old, state.version, change);
+        if let Some(replacement) = damage.pass(replaced)?.flatten() {
             // Revokes count too, because an offline device then never receives them.
             erases_content |= kind.is_some_and(EntryKind::is_by_participant);
             changed.push(replacement);
@@ -159,23 +183,30 @@ async fn entries_in(
     let mut orphans = Vec::new();
     if deletion.sent == SentMessages::Erased {
         let of = (key.0, &key.1);
-        orphans = annotation::scrub(transaction, of, (behind, until), deletion, &erased).await?;
+        orphans = annotation::scrub(transaction, of, (behind, until), deletion, &erased, &mut damage).await?;
     }
     if !changed.is_empty() {
         replace_entries(transaction, changed).await?;
     }
-    erase_reactions(transaction, key, &orphans, state.version).await?;
+    erase_reactions(transaction, key, &orphans, state.version, &mut damage).await?;
     if state.replica.is_some() {
-        scrub_events(transaction, conversation, (behind, until), &|record| {
-            record.without_account(&deletion.account)
-        })
-        .await?;
+        let change = |record: &EventRecord| record.without_account(&deletion.account);
+        scrub_events(transaction, conversation, (behind, until), &change, &mut damage).await?;
     }
-    if until < state.head {
-        return Ok(Some(until));
+    let page = ErasedPage {
+        next: (until < state.head).then_some(until),
+        damage: damage
+            .report(&transaction.database, key)
+            .map(|error| error.report()),
+    };
+    // The end of the erasure takes the account out of the index, and its repetition must find this page.
+    if page.damage.is_some() {
+        segment::mark_damaged(transaction, key, until).await?;
     }
-    finish_erasure(transaction, conversation, deletion, &(state, is_room)).await?;
-    Ok(None)
+    if page.next.is_none() {
+        finish_erasure(transaction, conversation, deletion, &(state, is_room)).await?;
+    }
+    Ok(page)
 }
 
 /// Erases the reactions among the entries at `places`.
@@ -184,15 +215,15 @@ async fn erase_reactions(
     key: (Slot, RowKey),
     places: &[Seq],
     version: Version,
+    damage: &mut Damage,
 ) -> Result<(), StoreError> {
     let kinds = [EntryKind::Reaction, EntryKind::RoomReaction].map(EntryKind::to_code);
     for places in places.chunks(REACTIONS_PER_QUERY) {
         let mut erased = Vec::new();
         for old in log::rewritable_at(transaction, key, places).await? {
             if kinds.contains(&old.stored.code) {
-                erased.extend(replacement(transaction, key, old, version, |entry| {
-                    Some(entry.erased())
-                })?);
+                let replaced = replacement(transaction, key, old, version, |entry| Some(entry.erased()));
+                erased.extend(damage.pass(replaced)?.flatten());
             }
         }
         replace_entries(transaction, erased).await?;
@@ -214,6 +245,7 @@ pub(super) async fn scrub_events(
     conversation: &ConversationId,
     (behind, until): (Seq, Seq),
     change: &(dyn Fn(&EventRecord) -> Option<EventRecord> + Send + Sync),
+    damage: &mut Damage,
 ) -> Result<(), StoreError> {
     let clauses = "slot = ? AND conversation = ? AND seq > ? AND seq <= ?";
     let mut values = transaction.conversation_key(conversation);
@@ -221,8 +253,8 @@ pub(super) async fn scrub_events(
     let mut changed = Vec::new();
     for row in transaction.find_where::<entity::Event>(clauses, values).await? {
         let of = (row.slot.0, &row.conversation.0);
-        let record = replica::event_record(&transaction.database, of.1, (row.event.0, row.sealed))?;
-        if let Some(left) = change(&record) {
+        let record = replica::event_record(&transaction.database, of.1, (row.event.0, row.sealed));
+        if let Some(left) = damage.pass(record)?.as_ref().and_then(change) {
             changed.push(replica::record_row(
                 &transaction.database,
                 of,

@@ -145,7 +145,7 @@ async fn absorb_previous(
 }
 
 /// Writes a block, as several if it is too large. The last keeps its primary key.
-async fn write(
+pub(super) async fn write(
     transaction: &mut Transaction,
     key: ConversationKey,
     block: Block,

@@ -221,7 +221,8 @@ impl Released {
         while let Some(seq) = behind {
             behind = erase::entries(&database, epoch, &conversation, &deletion, seq)
                 .await
-                .unwrap();
+                .unwrap()
+                .next;
         }
         assert!(!has_message().await);
     }

@@ -132,11 +132,8 @@ async fn cleanup_keeps_the_rows_that_the_target_lost_in_the_window(engine: Engin
         .unwrap();
     assert_waits(&split, &store, Step::CleanSource, "TIM-R142", "tim_message").await;
     assert_eq!(upper_rows(&split.source).await, rows);
-    run(
-        &split.target,
-        "DELETE FROM tim_copy WHERE operation LIKE '/verified/%'",
-    )
-    .await;
+    let target = store.database(&database_name("d1")).unwrap();
+    assert!(repartition::accept_target(&target).await.unwrap());
     split.clean_source(&store).await;
 }
 

@@ -1,4 +1,4 @@
-//! Runs a backup subcommand of `tim-node`, and turns its last line into a result.
+//! Runs a maintenance subcommand of `tim-node`, and turns its last line into a result.
 
 use crate::arguments::{Global, S3Options};
 use crate::exit::Exit;
@@ -6,6 +6,7 @@ use crate::failure::{Failure, Outcome};
 use crate::terminal::Terminal;
 use crate::verbs::up::program;
 use serde_json::Value;
+use std::ffi::OsStr;
 use std::process::Stdio;
 use tim_catalogue::{Class, command_line, storage};
 use tim_crds::TimCluster;
@@ -21,11 +22,24 @@ pub(super) const IF_EMPTY: &str = "--if-empty";
 /// The exit code of `tim-node` for a complete backup that lacks data.
 const EXIT_LACKS_DATA: i32 = 3;
 
-pub(super) struct Node {
-    pub(super) command: Command,
+pub(crate) struct Node {
+    pub(crate) command: Command,
 }
 
 impl Node {
+    /// `program` is `tim-node`, or a program that runs it.
+    pub(crate) fn of(program: impl AsRef<OsStr>) -> Self {
+        let mut command = Command::new(program);
+        command
+            .env("TIM_TELEMETRY__LOG_FILTER", "warn,tim_backup=info")
+            .env("TIM_TELEMETRY__LOG_JSON", "false")
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true);
+        Self { command }
+    }
+
     /// `place` is a flag and its value.
     pub(super) fn new(
         terminal: &Terminal,
@@ -33,15 +47,8 @@ impl Node {
         (flag, place): (&str, &str),
         s3: &S3Options,
     ) -> Outcome<Self> {
-        let mut command = Command::new(program::find(terminal, false)?);
-        command
-            .args([subcommand, &format!("{flag}={place}")])
-            .env("TIM_TELEMETRY__LOG_FILTER", "warn,tim_backup=info")
-            .env("TIM_TELEMETRY__LOG_JSON", "false")
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true);
+        let Self { mut command } = Self::of(program::find(terminal, false)?);
+        command.args([subcommand, &format!("{flag}={place}")]);
         for (key, value) in [
             ("ENDPOINT", &s3.s3_endpoint),
             ("REGION", &s3.s3_region),
@@ -62,7 +69,7 @@ impl Node {
     }
 
     /// Passes the configuration of a local cluster.
-    pub(super) fn configure(&mut self, directory: &LocalDirectory, cluster: &TimCluster) -> Outcome<()> {
+    pub(crate) fn configure(&mut self, directory: &LocalDirectory, cluster: &TimCluster) -> Outcome<()> {
         let files = maintenance::configuration(directory, cluster).map_err(|error| match error {
             MaintenanceError::Launch(LaunchError::Refused(report)) => Failure::from_report(report),
             other => Failure::unexpected(&other),
@@ -75,7 +82,7 @@ impl Node {
 
     /// Shows the progress, and returns the backup's manifest, a list of backups, or null if there was nothing
     /// to do.
-    pub(super) async fn run(self, terminal: &Terminal, global: &Global) -> Outcome<Value> {
+    pub(crate) async fn run(self, terminal: &Terminal, global: &Global) -> Outcome<Value> {
         let finished = self.finish(terminal);
         let Some(limit) = global.timeout else {
             return finished.await;

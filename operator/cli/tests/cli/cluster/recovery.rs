@@ -108,10 +108,17 @@ fn rewind_is_acknowledged_through_the_resource() {
     expect(&["switchover", "chat", "d9"], 1, "no database has this name");
     expect(&["acknowledge", "chat"], 0, "no rewind");
 
-    let database = rusqlite::Connection::open(place.folder.path().join(".tim/chat/data/d0.db")).unwrap();
-    database
-        .execute("UPDATE tim_timeline SET server = 'restored'", [])
-        .unwrap();
+    expect(&["repair", "chat"], 5, "confirmation");
+    expect(&["repair", "chat", "--yes"], 0, "no damage found");
+    expect(
+        &["repair", "chat", "--yes", "--accept-target", "d0"],
+        1,
+        "not the target",
+    );
+
+    let dsn = |file: &str| format!("sqlite://{}/.tim/chat/data/{file}", place.folder.path().display());
+    expect(&["declare-restore", &dsn("d9.db")], 1, "nothing was changed");
+    expect(&["declare-restore", &dsn("d0.db")], 0, "declared as restored");
     let before = place.await_status("a repaired rewind", |status| {
         status["rewind"]["lostAccounts"] == 0
     });
