@@ -7,10 +7,16 @@ use hyper::Uri;
 
 /// The WebSocket path for an address without one.
 const DEFAULT_PATH: &str = "/tim";
-/// The port for an address without one.
+/// The port for an address with neither a scheme nor a port.
 const DEFAULT_PORT: u16 = 5080;
 
+const fn scheme_port(tls: bool) -> u16 {
+    if tls { 443 } else { 80 }
+}
+
 /// The address of one client listener: `ws://host:port`, `wss://host:port`, or just `host:port`.
+///
+/// As in a browser, a URL without a port uses that of its scheme: 80 or 443. A bare host uses 5080.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Address {
     tls: bool,
@@ -47,9 +53,13 @@ impl Address {
         prefix.unwrap_or_default()
     }
 
-    /// Host and port as in a `Host` header.
+    /// Host and port as a browser sends them in a `Host` header, which omits the scheme's port.
     pub(crate) fn authority(&self) -> String {
-        format!("{}:{}", self.host, self.port)
+        if self.port == scheme_port(self.tls) {
+            self.host.clone()
+        } else {
+            format!("{}:{}", self.host, self.port)
+        }
     }
 
     /// The path of the WebSocket.
@@ -97,7 +107,8 @@ impl FromStr for Address {
         let refused = || AddressError {
             text: text.to_owned(),
         };
-        let full = if text.contains("://") {
+        let has_scheme = text.contains("://");
+        let full = if has_scheme {
             text.to_owned()
         } else {
             format!("ws://{text}")
@@ -125,10 +136,15 @@ impl FromStr for Address {
         } else {
             uri.path()
         };
+        let default_port = if has_scheme {
+            scheme_port(tls)
+        } else {
+            DEFAULT_PORT
+        };
         Ok(Self {
             tls,
             host,
-            port: uri.port_u16().unwrap_or(DEFAULT_PORT),
+            port: uri.port_u16().unwrap_or(default_port),
             path: path.to_owned(),
         })
     }
@@ -142,15 +158,17 @@ mod tests {
     fn all_forms_are_read() {
         for (text, shown) in [
             ("ws://127.0.0.1:5081", "ws://127.0.0.1:5081/tim"),
-            ("ws://chat.example/", "ws://chat.example:5080/tim"),
+            ("ws://chat.example/", "ws://chat.example:80/tim"),
+            ("chat.example", "ws://chat.example:5080/tim"),
             ("wss://chat.example:443/other", "wss://chat.example:443/other"),
             ("localhost:7000", "ws://localhost:7000/tim"),
-            ("https://chat.example", "wss://chat.example:5080/tim"),
+            ("https://chat.example", "wss://chat.example:443/tim"),
             ("ws://[::1]:9/tim", "ws://[::1]:9/tim"),
         ] {
             assert_eq!(text.parse::<Address>().unwrap().to_string(), shown);
         }
         assert_eq!("ws://[::1]:9".parse::<Address>().unwrap().host(), "::1");
+        assert_eq!("wss://a/tim".parse::<Address>().unwrap().origin(), "https://a");
     }
 
     #[test]

@@ -42,19 +42,11 @@ pub(super) fn server_at(
     })
 }
 
-/// Reads a URL as a browser does. [`Address`] has another default port.
+/// Accepts only a WebSocket URL, as a browser does.
 fn parse(url: &str) -> Option<Address> {
     let uri: Uri = url.parse().ok()?;
-    let scheme = uri.scheme_str()?;
-    let authority = uri.authority()?;
-    let port = match (uri.port(), scheme) {
-        _ if authority.as_str().contains('@') => return None,
-        (Some(_), "ws" | "wss") => "",
-        (None, "ws") => ":80",
-        (None, "wss") => ":443",
-        _ => return None,
-    };
-    format!("{scheme}://{authority}{port}{}", uri.path()).parse().ok()
+    let is_websocket = matches!(uri.scheme_str()?, "ws" | "wss") && !uri.authority()?.as_str().contains('@');
+    url.parse().ok().filter(|_| is_websocket)
 }
 
 #[cfg(test)]
