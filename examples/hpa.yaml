@@ -1,5 +1,4 @@
-# Scales the cluster of examples/chat.yaml on sessions per node. Give it `spec.rebalance: {enabled: true}`, so that new
-# nodes get sessions.
+# Scales the cluster of examples/chat.yaml on sessions per node.
 # Needs tim_session_count in the custom metrics API: see "Autoscaling" in docs/how-to/scale.md.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

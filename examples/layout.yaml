@@ -6,7 +6,6 @@ metadata:
   name: chat
 spec:
   replicas: 3
-  rebalance: {enabled: true} # After scaling or a restart, some clients reconnect so that all nodes get sessions.
   databases:
   - name: d0
     dsnSecretRef: {name: chat-d0, key: dsn}

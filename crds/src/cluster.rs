@@ -244,7 +244,7 @@ pub struct TimClusterSpec {
     #[serde(default)]
     pub drain: Drain,
 
-    /// Spreads sessions over the nodes after scaling or a restart. Off by default.
+    /// Spreads sessions over the nodes after scaling or a restart. On by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalance: Option<Rebalance>,
 

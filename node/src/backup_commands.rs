@@ -235,6 +235,7 @@ async fn restore(
         lease_timeout: LEASE_TIMEOUT,
         skip,
     };
+    require_flush(config, &target).await?;
     migration::protect(target.databases.store(), protections(config));
     let restored = tim_backup::restore(&target, place).await;
     let _ = tokio::time::timeout(END_TIMEOUT, target.databases.store().close()).await;
@@ -248,6 +249,22 @@ async fn restore(
         tracing::info!("{observed}");
     }
     Ok(restored)
+}
+
+/// Fails if a restore would give its first slots to a database whose server does not flush. The restore itself
+/// reports any other error.
+async fn require_flush(config: &NodeConfig, target: &Target) -> Result<(), Report> {
+    for name in target.map.databases() {
+        let marker = tim_config::commit_loss_file(name.as_str());
+        if !config.storage.dsn_directory.join(marker).exists()
+            && let Ok(database) = target.databases.store().database(name)
+            && let Err(error @ tim_store::StoreError::Unflushed { .. }) = database.require_flush().await
+            && !database.fences().await.is_ok_and(|fences| !fences.is_empty())
+        {
+            return Err(error.report());
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn store_config(config: &NodeConfig) -> Result<StoreConfig, Report> {

@@ -31,9 +31,11 @@ pub struct Database {
     /// Database name used in the partition map.
     #[schemars(length(min = 1, max = 40), regex(pattern = r"^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: String,
-    /// Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it,
-    /// `tim up` uses a SQLite file.
+    /// Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`).
     pub dsn_secret_ref: SecretKey,
+    /// Lets it get data although its server does not flush commits, so a crash can lose messages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_commit_loss: bool,
     /// In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties
     /// it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -98,13 +98,17 @@ impl Resources {
 pub struct Rebalance {
     /// Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the
     /// mean.
-    #[serde(default)]
+    #[serde(default = "rebalances")]
     pub enabled: bool,
     /// Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults
     /// to 30.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 5, max = 100))]
     pub percent_per_minute: Option<i64>,
+}
+
+fn rebalances() -> bool {
+    true
 }
 
 /// Connection draining before a node stops.

@@ -8,7 +8,8 @@ use tim_cluster::links::Links;
 use tim_core::feature::FeatureLevel;
 use tim_core::id::NodeName;
 use tim_core::repartition::Plan;
-use tim_store::{Store, StoreError, repartition};
+use tim_node_runtime::databases::Databases;
+use tim_store::{StoreError, repartition};
 use tokio::time::timeout;
 
 /// Limit for each check. They run concurrently, and the caller waits 5 s for the response.
@@ -16,7 +17,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Fails if the plan must not start now. `peers` are the other members of the cluster.
 pub(super) async fn check(
-    store: &Store,
+    databases: &Databases,
     links: &Links,
     peers: &[NodeName],
     plan: &Plan,
@@ -24,7 +25,7 @@ pub(super) async fn check(
     let versions = join_all(peers.iter().map(|peer| check_version(links, peer)));
     let (versions, schema) = tokio::join!(
         versions,
-        timeout(CHECK_TIMEOUT, Box::pin(repartition::check_move(store, plan)))
+        timeout(CHECK_TIMEOUT, Box::pin(check_databases(databases, plan)))
     );
     versions.into_iter().collect::<Result<(), _>>()?;
     match schema {
@@ -32,11 +33,20 @@ pub(super) async fn check(
             error @ (StoreError::UnknownSchema { .. }
             | StoreError::BackfillPending { .. }
             | StoreError::UnsafeTable { .. }
+            | StoreError::Unflushed { .. }
             | StoreError::TargetNotEmpty { .. }),
         )) => Err(error.report()),
         // The coordinator waits out an outage, and repeats the check before it copies anything.
         _ => Ok(()),
     }
+}
+
+async fn check_databases(databases: &Databases, plan: &Plan) -> Result<(), StoreError> {
+    let store = databases.store();
+    if plan.moves_data() && !databases.accepts_commit_loss(&plan.target) {
+        store.database(&plan.target)?.require_flush().await?;
+    }
+    repartition::check_move(store, plan).await
 }
 
 /// Versions that support the same feature level store the same data, so only the level is compared.

@@ -191,13 +191,7 @@ async fn check_start(runtime: &Runtime, state: &ControlState, start: &Start) -> 
     state.check_start(start).map_err(|refused| refusal(&refused))?;
     let mut peers: Vec<_> = runtime.members.borrow().nodes().keys().cloned().collect();
     peers.retain(|peer| *peer != runtime.name);
-    preflight::check(
-        runtime.databases.store(),
-        runtime.peers.links(),
-        &peers,
-        &start.plan,
-    )
-    .await
+    preflight::check(&runtime.databases, runtime.peers.links(), &peers, &start.plan).await
 }
 
 /// Returns the target database if it is open on this node. An undeclared name may be misspelt, or its

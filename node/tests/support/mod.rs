@@ -512,9 +512,19 @@ log_filter = "info,tim_node=debug"
             passwords = self.password_lines(is_released),
             listeners = self.listener_lines(node),
         );
-        let sections =
+        let mut sections =
             self.redis_section() + &self.attachments_section() + &self.data_center + &self.federation;
+        // Scenarios choose the node of each session, and most of their clients do not reconnect.
+        if !self.extra.contains("[rebalance]") {
+            sections += "[rebalance]\nenabled = false\n";
+        }
         replace_file(&node.directory.join("node.toml"), &(sections + &text));
+    }
+
+    /// Lets a database get slots although its server does not flush.
+    pub fn accept_commit_loss(&self, database: &str) {
+        let directory = self.directory.path().join("dsn");
+        replace_file(&directory.join(tim_config::commit_loss_file(database)), "true");
     }
 
     /// Crashes a node. [`Self::spawn`] restarts it.

@@ -114,6 +114,18 @@ pub fn write(
             None => remove_file(&path)?,
         }
     }
+    for name in list.iter().chain(&previous) {
+        let path = directory.dsn().join(tim_config::commit_loss_file(name));
+        let mut declared = usage.cluster.spec.databases.iter();
+        match declared.find(|database| database.name == *name) {
+            Some(database) if database.accept_commit_loss => {
+                write_if_changed(&path, b"true", Readers::Owner)?;
+            }
+            // A retained database keeps its last setting.
+            None if list.contains(name) => {}
+            _ => remove_file(&path)?,
+        }
+    }
     let text = render_list(usage.cluster, &list);
     write_if_changed(&directory.database_list(), text.as_bytes(), Readers::Everyone)?;
     for name in previous.iter().filter(|name| !list.contains(name)) {

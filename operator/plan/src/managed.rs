@@ -216,7 +216,7 @@ fn merge<'a>(cluster: &'a TimCluster, databases: &[ManagedDatabaseStatus]) -> Co
                 dsn_secret_ref: database.dsn_secret_ref.clone(),
                 weight: database.weight,
                 capacity: managed.capacity.clone(),
-                spare: false,
+                ..Database::default()
             });
         }
     }

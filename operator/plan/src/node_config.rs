@@ -133,9 +133,7 @@ pub fn render(cluster: &TimCluster, surroundings: &DriverSettings) -> Result<Str
     }
     // Defaults are left to the node.
     if let Some(rebalance) = &cluster.spec.rebalance {
-        if rebalance.enabled {
-            merge(&mut table, placed("rebalance.enabled", true.into()));
-        }
+        merge(&mut table, placed("rebalance.enabled", rebalance.enabled.into()));
         if let Some(percent) = rebalance.percent_per_minute {
             merge(&mut table, placed("rebalance.percent_per_minute", percent.into()));
         }
@@ -641,10 +639,14 @@ mod tests {
 
     #[test]
     fn rebalancing_is_rendered_only_if_it_is_set() -> anyhow::Result<()> {
-        for spec in [json!({}), json!({"rebalance": {"enabled": false}})] {
-            assert!(!render(&cluster(spec)?, &surroundings())?.contains("rebalance"));
-        }
-        let cluster = cluster(json!({"rebalance": {"enabled": true, "percentPerMinute": 10}}))?;
+        assert!(!render(&cluster(json!({}))?, &surroundings())?.contains("rebalance"));
+        let off = cluster(json!({"rebalance": {"enabled": false}}))?;
+        assert!(
+            !toml::from_str::<NodeConfig>(&render(&off, &surroundings())?)?
+                .rebalance
+                .enabled
+        );
+        let cluster = cluster(json!({"rebalance": {"percentPerMinute": 10}}))?;
         let config: NodeConfig = toml::from_str(&render(&cluster, &surroundings())?)?;
         assert_eq!(
             (config.rebalance.enabled, config.rebalance.percent_per_minute),

@@ -65,7 +65,9 @@ impl Databases {
             )
         };
         let level = Support::reported(FeatureLevel::SUPPORTED, hold).limit();
-        founding_map(&self.store, &partitioning, &names, level).await
+        let mut may_lose_commits = names.clone();
+        may_lose_commits.retain(|name| self.accepts_commit_loss(name));
+        founding_map(&self.store, &partitioning, &names, level, &may_lose_commits).await
     }
 
     /// Decides the account rule if no stored IDs have, and records it. If that fails, the next probe of a

@@ -204,6 +204,7 @@ pub(super) async fn founding_map(
     partitioning: &tim_config::Partitioning,
     names: &[DatabaseName],
     level: FeatureLevel,
+    may_lose_commits: &[DatabaseName],
 ) -> Result<PartitionMap, StoreError> {
     let mut seen = read_fences(store, names).await;
     // All nodes may have stopped between the two commits of one or more cutovers.
@@ -241,6 +242,11 @@ pub(super) async fn founding_map(
         });
     }
     if !founded && let Ok(first) = PartitionMap::new(ranges, 1) {
+        for name in first.databases() {
+            if !may_lose_commits.contains(name) {
+                store.database(name)?.require_flush().await?;
+            }
+        }
         // No node serves before there is a fence, so an older one need not be waited for.
         for name in seen.answered.iter().filter(|_| seen.fences.is_empty()) {
             let floor = StoredLevel::at(FeatureLevel::FLOOR);
@@ -553,7 +559,7 @@ mod tests {
             migration::prepare(&database.unwrap()).await.unwrap();
         }
         let partitioning = tim_config::Partitioning::default();
-        let first = founding_map(&store, &partitioning, &names[..2], FeatureLevel::FLOOR)
+        let first = founding_map(&store, &partitioning, &names[..2], FeatureLevel::FLOOR, &[])
             .await
             .unwrap();
         for (range, target) in first.ranges().iter().zip(&names[2..]) {
@@ -581,7 +587,7 @@ mod tests {
                     .unwrap();
             }
         }
-        let map = founding_map(&store, &partitioning, &names, FeatureLevel::FLOOR)
+        let map = founding_map(&store, &partitioning, &names, FeatureLevel::FLOOR, &[])
             .await
             .unwrap();
         assert_eq!(map.databases(), [&names[2], &names[3]]);

@@ -116,7 +116,7 @@ async fn poll(databases: &Databases, name: &DatabaseName, watches: &mut Watches<
         known.change(name, |stats| stats.disk = disk);
     }
     if let Some(database) = healthy(databases, name) {
-        ok_or_log(name, watches.durability.check(&database).await);
+        ok_or_log(name, watches.durability.check(databases, &database).await);
     }
     let size_bytes = size(databases, name).await;
     known.change(name, |stats| stats.size_bytes = size_bytes);

@@ -603,6 +603,16 @@ causes! {
         severity: Stays,
     }
 
+    COMMIT_LOSS_NOT_ACCEPTED = "TIM-S248" {
+        name: "commit_loss_not_accepted",
+        reason: "CommitLossNotAccepted",
+        what: "A database server acknowledges commits before they are on its disk, and no administrator has accepted that.",
+        why: "A setting of the server turns the flush of its log off, and a session cannot override it.",
+        meaning: "The database gets no further slots. It serves those that it has, but a crash of the server or its machine can lose acknowledged messages.",
+        remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB; or set acceptCommitLoss: true in its entry of spec.databases",
+        severity: Stays,
+    }
+
     OLDER_NODE_RUNS = "TIM-S211" {
         name: "older_node_runs",
         reason: "OlderNodeRuns",

@@ -19,7 +19,7 @@ pub struct Rebalance {
 impl Default for Rebalance {
     fn default() -> Self {
         Self {
-            enabled: false,
+            enabled: true,
             percent_per_minute: 30,
         }
     }

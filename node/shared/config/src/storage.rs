@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 pub struct Storage {
     /// Database names used in the partition map.
     pub databases: Vec<String>,
-    /// Directory with one DSN file per database, named after the database.
+    /// Directory with one DSN file per database, named after the database. A further file
+    /// `NAME.accept-commit-loss` lets that database get data although its server does not flush its commits.
     pub dsn_directory: Outbound,
     /// Maximum number of connections per PostgreSQL or MySQL database, on each node. 0 divides 90 among the
     /// nodes, with at least 4 and at most 16 for each.
@@ -56,6 +57,13 @@ impl Default for Storage {
 /// The default total of connections from all nodes. PostgreSQL allows 100 by default, and other clients need
 /// some too.
 const CLUSTER_CONNECTIONS: usize = 90;
+
+/// Returns the name of the file beside a database's DSN whose presence accepts that its server does not flush.
+/// Unlike a key, it does not stop a node of an earlier release.
+#[must_use]
+pub fn commit_loss_file(database: &str) -> String {
+    format!("{database}.accept-commit-loss")
+}
 
 impl Storage {
     /// Returns the size of a node's pool for each database, in a cluster of `nodes` nodes.

@@ -54,6 +54,18 @@ impl Database {
         })
     }
 
+    /// Checks a database before it gets slots, unless an administrator has accepted the loss of commits.
+    ///
+    /// # Errors
+    /// [`StoreError::Unflushed`], or the settings cannot be read.
+    pub async fn require_flush(&self) -> Result<(), StoreError> {
+        let Some(settings) = self.unsafe_flush_settings().await? else {
+            return Ok(());
+        };
+        let database = self.name().clone();
+        Err(StoreError::Unflushed { database, settings })
+    }
+
     /// Returns the server's settings under which a crash loses acknowledged commits, with their values.
     #[tim_macros::boxed]
     pub async fn unsafe_flush_settings(&self) -> Result<Option<String>, StoreError> {

@@ -320,6 +320,13 @@ pub enum StoreError {
         /// The predicate of a sentence.
         problem: &'static str,
     },
+    /// The server does not flush its commits. Nothing changed; retry after its settings have.
+    #[error("database {database} can lose commits in a crash: {settings}")]
+    Unflushed {
+        database: DatabaseName,
+        /// The settings at fault, with their values.
+        settings: String,
+    },
     /// A database error that has its own code and remedy when it interrupts a repartition.
     #[error("{error}")]
     StepFailed {
@@ -385,6 +392,7 @@ impl StoreError {
             | Self::ServersDiffer { .. }
             | Self::SequenceBehind { .. }
             | Self::UnsafeTable { .. }
+            | Self::Unflushed { .. }
             | Self::Engine { .. } => Retry::Soon,
             Self::UnknownDatabase { .. }
             | Self::FenceRefused { .. }
@@ -458,6 +466,7 @@ impl StoreError {
             Self::BackfillPending { .. } => &repartition::BACKFILL_IN_PROGRESS,
             Self::TargetNotEmpty { .. } => &repartition::TARGET_NOT_EMPTY,
             Self::CorruptRow { .. } => &repartition::CORRUPT_ROW,
+            Self::Unflushed { .. } => &storage::COMMIT_LOSS_NOT_ACCEPTED,
             Self::StepFailed { cause, .. } | Self::UnsafeTable { cause, .. } => cause,
             Self::Engine { .. } => &storage::ENGINE,
         }

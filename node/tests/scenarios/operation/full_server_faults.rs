@@ -81,6 +81,7 @@ impl Run {
             let name = server.create_database().unwrap();
             let file = cluster.directory.path().join(format!("dsn/d{database}"));
             replace_file(&file, &server.dsn(&name));
+            cluster.accept_commit_loss(&format!("d{database}"));
             names.insert(database, name);
         }
         let settings = format!("[accounts.deletion]\nsettle_seconds = 1\n{}", case.layout());

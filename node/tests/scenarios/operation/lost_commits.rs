@@ -126,6 +126,11 @@ async fn run_on(server: &Server, database: &str, dsn: &str) -> TestCluster {
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
     std::fs::write(cluster.directory.path().join("dsn/d0"), dsn).unwrap();
     cluster.run_all().await;
+    await_writers(server, database).await;
+    cluster
+}
+
+async fn await_writers(server: &Server, database: &str) {
     let are_listed = async || {
         server
             .sql_in(database, "SELECT COUNT(*) FROM tim_writer")
@@ -133,24 +138,36 @@ async fn run_on(server: &Server, database: &str, dsn: &str) -> TestCluster {
             == "2"
     };
     eventually("the writers are listed", are_listed).await;
-    cluster
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn mariadb_that_does_not_flush_gets_a_warning_and_its_crash_is_a_rewind() {
+async fn mariadb_that_does_not_flush_needs_acceptance_and_its_crash_is_a_rewind() {
     let mut server = Server::start_on_disk(Kind::MariaDb).unwrap();
     server.restart_with(&RARE_FLUSHES).unwrap();
     server
         .sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
         .unwrap();
     let database = server.create_database().unwrap();
-    let cluster = run_on(&server, &database, &server.dsn(&database)).await;
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady();
+    std::fs::write(cluster.directory.path().join("dsn/d0"), server.dsn(&database)).unwrap();
+    cluster.spawn(0);
+    let warned = cluster.until_text(0, "/status", "TIM-S248").await;
+    cluster.kill(0);
+    assert_eq!(
+        server
+            .sql_in(&database, "SELECT COUNT(*) FROM tim_fence")
+            .unwrap(),
+        "0"
+    );
+    cluster.accept_commit_loss("d0");
+    cluster.run_all().await;
+    await_writers(&server, &database).await;
     let (_, bob) = cluster.friends("alice", "bob").await;
     let mut alice = cluster.login(0, "alice").await;
     alice.send_text(&bob, "kept").await;
     // The node checks the server's settings in the background.
-    let warned = cluster.until_text(0, "/status", "TIM-S210").await;
+    cluster.until_text(0, "/status", "TIM-S210").await;
     let count = |server: &Server| {
         server
             .sql_in(&database, "SELECT COUNT(*) FROM tim_message")

@@ -72,6 +72,9 @@ impl Setup {
             manual_cutover: true,
             ..split_request("split", 1, 2_000)
         };
+        let refusal = start(&mut self.control, split.clone()).await;
+        assert!(format!("{refusal:?}").contains("TIM-S248"), "{refusal:?}");
+        self.cluster.accept_commit_loss("d1");
         assert_eq!(start(&mut self.control, split).await, None);
         assert_eq!(self.reach_flush().await.phase(), RepartitionPhase::Preparing);
         self.set("innodb_flush_log_at_timeout = 1");

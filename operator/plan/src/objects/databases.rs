@@ -84,6 +84,9 @@ fn files(cluster: &TimCluster, name: &str, secrets: &DatabaseSecrets) -> (Dsn, O
     };
     let mut files: SecretData = others.filter(|(file, _)| is_used(file)).collect();
     files.insert(name.to_owned(), dsn.clone());
+    if database.accept_commit_loss {
+        files.insert(tim_config::commit_loss_file(name), b"true".to_vec());
+    }
     (found, Some(files))
 }
 

@@ -82,6 +82,7 @@ fields:
   databases[0].dsnSecretRef.name: [typo, operator, 'databases[0] "d0": Secret typo']
   databases[0].name: [do, operator, 'databases: "d0"']
   databases[0].spare: [later, schema]
+  databases[0].acceptCommitLoss: [later, schema]
   databases[0].weight: [-1, schema]
   disruption.maxUnavailable: [-1, schema]
   disruption.replaceLostPodAfterSeconds: [5, schema]

@@ -125,7 +125,9 @@ fn a_brief_cause_delays_a_canary_and_a_shared_one_does_not() {
 
 #[test]
 fn a_rewind_or_a_flush_warning_neither_fails_nor_delays_a_canary() {
-    for code in ["TIM-S170", "TIM-S171", "TIM-S172", "TIM-S210", "TIM-R136"] {
+    for code in [
+        "TIM-S170", "TIM-S171", "TIM-S172", "TIM-S210", "TIM-S248", "TIM-R136",
+    ] {
         let mut model = soaking();
         model.nodes[2].cause = Some(code);
         model.run(70);

@@ -103,6 +103,7 @@ fn new_cause<'a>(canary: &'a Node, outdated: &[&Node]) -> Option<&'a str> {
         tim_catalogue::node::LINK_BROKEN.code,
         tim_catalogue::storage::SLOW_COMMITS.code,
         tim_catalogue::storage::COMMITS_NOT_FLUSHED.code,
+        tim_catalogue::storage::COMMIT_LOSS_NOT_ACCEPTED.code,
         tim_catalogue::repartition::COPY_ABANDONED.code,
         REWOUND.code,
         RANGE_MISSING.code,
