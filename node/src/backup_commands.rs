@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_backup::{
-    Cluster, Listed, Manifest, Place, Progress, Skip, Target, check_nothing_skipped, check_whole,
+    Capacities, Cluster, Listed, Manifest, Place, Progress, Skip, Target, check_nothing_skipped, check_whole,
 };
 use tim_catalogue::{Report, storage};
 use tim_config::{LoadError, NodeConfig};
@@ -63,6 +63,15 @@ pub(crate) enum BackupCommand {
         /// Tells this restore from others of the same backup. Its retries must have the same ID.
         #[arg(long, value_name = "ID", env = "TIM_RESTORE_ID")]
         id: Option<String>,
+        /// The space of a database for its rows and indexes. If the backup does not fit the configured
+        /// layout, the slots are divided by its size. Repeatable.
+        #[arg(long, value_name = "NAME=BYTES", env = "TIM_RESTORE_CAPACITIES")]
+        #[arg(value_delimiter = ',', value_parser = capacity)]
+        capacity: Vec<(DatabaseName, u64)>,
+        /// A database outside the layout that gets slots if the others are too small. Repeatable.
+        #[arg(long, value_name = "NAME", env = "TIM_RESTORE_SPARES")]
+        #[arg(value_delimiter = ',', value_parser = database_name)]
+        spare: Vec<DatabaseName>,
         /// Leave out damaged attachments, or with =all also damaged rows, and then exit with 3.
         #[arg(long, value_name = "PARTS", num_args = 0..=1, require_equals = true)]
         #[arg(default_missing_value = "attachments", value_parser = ["attachments", "all"])]
@@ -71,6 +80,16 @@ pub(crate) enum BackupCommand {
         #[arg(long, value_name = "FILE", requires = "skip_damaged")]
         report_to: Option<PathBuf>,
     },
+}
+
+fn database_name(text: &str) -> Result<DatabaseName, String> {
+    DatabaseName::new(text).map_err(|error| error.to_string())
+}
+
+fn capacity(text: &str) -> Result<(DatabaseName, u64), String> {
+    let (name, bytes) = text.split_once('=').ok_or("must be NAME=BYTES")?;
+    let bytes = bytes.parse().map_err(|_| "BYTES must be a whole number")?;
+    Ok((database_name(name)?, bytes))
 }
 
 /// The result of a command.
@@ -201,6 +220,8 @@ impl BackupCommand {
             Self::Restore {
                 if_empty,
                 id,
+                capacity,
+                spare,
                 skip_damaged,
                 report_to,
                 ..
@@ -210,7 +231,11 @@ impl BackupCommand {
                     Some("all") => Skip::All,
                     Some(_) => Skip::Attachments,
                 };
-                let manifest = restore(config, &place, id.as_deref(), *if_empty, skip).await?;
+                let capacities = Capacities {
+                    bytes: capacity.iter().cloned().collect(),
+                    spares: spare.clone(),
+                };
+                let manifest = restore(config, &place, id.as_deref(), *if_empty, skip, capacities).await?;
                 Ok(manifest.map(|manifest| Output::of_restore(&place, &manifest, report_to.as_deref())))
             }
         }
@@ -223,7 +248,13 @@ async fn restore(
     id: Option<&str>,
     if_empty: bool,
     skip: Skip,
+    capacities: Capacities,
 ) -> anyhow::Result<Option<Manifest>> {
+    let mut named = capacities.bytes.keys().chain(&capacities.spares);
+    if let Some(name) = named.find(|name| !config.storage.databases.contains(&name.to_string())) {
+        let observed = format!("--capacity or --spare names {name}, which is not in storage.databases");
+        return Err(Report::new(&storage::UNKNOWN_DATABASE, observed).into());
+    }
     let store = store_config(config)?;
     let identity = id.map_or_else(|| place.to_string(), |id| format!("{place}\n{id}"));
     let rules = account_rules(config, &store.keys);
@@ -232,6 +263,7 @@ async fn restore(
         cluster: cluster(config)?,
         databases: databases.map_err(|error| error.report())?,
         map: guessed_map(config)?.as_ref().clone(),
+        capacities,
         lease_timeout: LEASE_TIMEOUT,
         skip,
     };

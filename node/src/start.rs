@@ -8,6 +8,7 @@
 mod build;
 mod derived;
 mod ready;
+mod restored_volume;
 mod secrets;
 mod sockets;
 mod tasks;

@@ -4,6 +4,8 @@
 use crate::cluster::Cluster;
 use crate::contents::Contents;
 use crate::damage::Skip;
+use crate::fit::Capacities;
+use crate::measure::measure;
 use crate::objects::{Objects, if_found};
 use crate::place::Place;
 use crate::segments::{Gaps, Reader, to_batch};
@@ -38,8 +40,9 @@ pub struct Target {
     pub cluster: Cluster,
     /// Its databases.
     pub databases: Restore,
-    /// Its initial partition map.
+    /// Its initial partition map, unless the backup does not fit into that.
     pub map: PartitionMap,
+    pub capacities: Capacities,
     /// A lease that has not changed for this long is taken over. Its holder renews it every 2 s.
     pub lease_timeout: Duration,
     pub skip: Skip,
@@ -72,6 +75,7 @@ impl Target {
         let files = self.cluster.attachment_store()?;
         tracing::info!(%place, bytes = backup.manifest.bytes, "checking the backup");
         let contents = backup.contents(self.skip != Skip::Nothing).await?;
+        let map = self.fitted_map(&backup, contents.as_ref()).await?;
         let mut format_1 = (None, Skipped::default());
         let mut checked = Checked::default();
         match &contents {
@@ -89,7 +93,7 @@ impl Target {
             None => format_1 = self.find_gaps(&backup).await?,
         }
         let writer = loop {
-            if let Some(writer) = self.databases.claim(lease, &self.map, &settings).await? {
+            if let Some(writer) = self.databases.claim(lease, &map, &settings).await? {
                 break writer;
             }
             sleep(POLL_INTERVAL).await;
@@ -121,6 +125,17 @@ impl Target {
             skipped: Some(copied?).filter(|skipped| *skipped != Skipped::default()),
             ..backup.manifest.clone()
         }))
+    }
+
+    async fn fitted_map(
+        &self,
+        backup: &Opened<'_>,
+        contents: Option<&Contents<'_>>,
+    ) -> Result<PartitionMap, Report> {
+        if self.capacities.bytes.is_empty() {
+            return Ok(self.map.clone());
+        }
+        self.capacities.fit(&measure(backup, contents).await?, &self.map)
     }
 
     /// Checks a backup of format 1, and returns its damage, if there is any.

@@ -4,6 +4,8 @@
 
 #[path = "backups/aws.rs"]
 mod aws;
+#[path = "backups/fit.rs"]
+mod fit;
 #[path = "backups/format_1.rs"]
 mod format_1;
 #[path = "backups/model.rs"]
@@ -242,6 +244,7 @@ impl Site {
             cluster: self.cluster.clone(),
             databases: databases.unwrap(),
             map: self.map.clone(),
+            capacities: tim_backup::Capacities::default(),
             lease_timeout,
             skip: tim_backup::Skip::Nothing,
         }

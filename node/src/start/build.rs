@@ -1,6 +1,7 @@
 //! Builds and connects a node's components.
 
 use super::derived::{account_rules, config_hash, cursor_sets, engine_shards, guessed_map, id_schemes};
+use super::restored_volume::discard_earlier_state;
 use super::secrets::{federation_identity, secrets};
 use super::tasks::{Running, run_tasks};
 use crate::capacity::SystemLimits;
@@ -127,6 +128,8 @@ pub(super) async fn build(
     let config = basis.config;
     let name = NodeName::new(&config.node.name).context("node.name")?;
     let (trust, ring, keys) = begin_trust(&config, &name, &health, (tls, supervisor)).await;
+    discard_earlier_state(&config.storage.dsn_directory, &config.node.data_directory)
+        .context("discard the state from before the restore in node.data_directory")?;
     let advertise = advertised(&config, sockets.peer_address).await;
     let tags = keys.password_tags().clone();
     let presence_keys = redis_presence::Keys::new(&config.node.cluster_id, keys.presence())?;

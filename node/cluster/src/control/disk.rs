@@ -31,7 +31,7 @@ const BATCH_MAX: usize = 256;
 /// The size of the page cache. The file is small and rarely read.
 const CACHE_BYTES: usize = 1 << 20;
 /// The name of the file in the node's data directory.
-pub(super) const FILE_NAME: &str = "control.redb";
+pub const FILE_NAME: &str = "control.redb";
 
 /// The contents of the file at startup.
 #[derive(Debug, Default)]

@@ -36,6 +36,7 @@ mod status;
 mod types;
 mod voters;
 
+pub use disk::FILE_NAME as STATE_FILE;
 pub use error::{ControlError, ProposeError, RecoverError, RemoveError};
 pub use founder::{Founder, FounderError};
 pub use group::{ControlGroup, ControlSettings};

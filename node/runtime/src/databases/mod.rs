@@ -82,6 +82,7 @@ pub use reads::Gaps;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
 pub use row_copies::RowCopies;
+pub use volume::VOLUME_EXTENSIONS;
 pub use waiting::Waiting;
 
 use crate::batcher::Batcher;

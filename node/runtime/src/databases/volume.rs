@@ -16,6 +16,8 @@ use tim_store::{Database, rewind};
 const MARK: &str = "mark";
 const RECEIPTS: &str = "receipts";
 const DSN: &str = "last-dsn";
+/// The extensions of these files.
+pub const VOLUME_EXTENSIONS: [&str; 3] = [MARK, RECEIPTS, DSN];
 
 #[derive(Debug)]
 pub(super) struct Volume {

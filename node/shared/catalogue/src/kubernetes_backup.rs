@@ -86,10 +86,10 @@ causes! {
     RESTORE_ON_OLD_VOLUME = "TIM-K148" {
         name: "restore_on_old_volume",
         reason: "RestoreOnOldVolume",
-        what: "A new cluster with spec.restore would reuse a node volume.",
-        why: "An earlier cluster of the same name left the volume, with its partition map or its SQLite database.",
+        what: "A new cluster with spec.restore would keep its SQLite database on an existing node volume.",
+        why: "An earlier cluster of the same name left the volume, which may hold the only copy of its data.",
         meaning: "No node is created, and the volume is unchanged.",
-        remedy: "restore under another name, or delete the claim if its data is not needed; to continue with the existing data, recreate the TimCluster without spec.restore",
+        remedy: "restore under another name or into spec.managedDatabases, or delete the claim if its data is not needed; to continue with the existing data, recreate the TimCluster without spec.restore",
         severity: Stays,
     }
 

@@ -329,7 +329,7 @@ causes! {
         what: "A database to restore into is not empty.",
         why: "A cluster has already used it.",
         meaning: "Nothing was overwritten.",
-        remedy: "restore into new, empty databases before any node starts",
+        remedy: "create empty databases, put their DSNs in the place of the old ones, and keep the old databases until the restore is complete",
         severity: Stays,
     }
 
@@ -620,6 +620,16 @@ causes! {
         why: "A node of 0.7.0 or older is running, or a hold or another data centre keeps nodes of 0.8.0 at a lower level.",
         meaning: "This node changes no data and is not ready. The other nodes keep serving.",
         remedy: "return this node to its previous version, upgrade to 0.8.0 without upgrade.hold_feature_level and wait for level 7; or stop all nodes, and then start them with this version",
+        severity: Stays,
+    }
+
+    RESTORE_DOES_NOT_FIT = "TIM-S235" {
+        name: "restore_does_not_fit",
+        reason: "RestoreDoesNotFit",
+        what: "The backup does not fit into the databases.",
+        why: "Its rows would fill a database beyond 90 % of its capacity, however the slots are divided.",
+        meaning: "Nothing was written. Managed databases are added up to maxCount, and the restore is then retried.",
+        remedy: "raise managedDatabases.maxCount or the capacity, or add databases to spec.databases",
         severity: Stays,
     }
 

@@ -25,6 +25,7 @@ use tim_core::placement::{self, SLOT_COUNT};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zeroize::Zeroizing;
 
+use crate::maintenance::sample::fixed_row_bytes;
 use crate::sql::entity::ATTACHMENT;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -86,6 +87,23 @@ impl Batch {
     #[must_use]
     pub fn fits_schema(&self) -> bool {
         Table::of_code(self.table).is_some_and(|table| self.rows.iter().all(|row| fits(table, row)))
+    }
+
+    /// Returns the slot of each row, and the bytes with which it counts towards a database's capacity. The
+    /// batch must [fit the schema](Self::fits_schema).
+    #[must_use]
+    pub fn sizes(&self) -> Vec<(Slot, u64)> {
+        let Some(table) = Table::of_code(self.table) else {
+            return Vec::new();
+        };
+        let fixed = fixed_row_bytes(table);
+        let size = |row: &Vec<Cell>| {
+            let cells = table.columns.iter().zip(row);
+            let encrypted = cells.filter(|(column, _)| column.kind == Kind::Sealed);
+            let bytes: usize = encrypted.map(|(_, cell)| cell.as_bytes().len()).sum();
+            (Slot(row[0].as_number() as u32), fixed + bytes as u64)
+        };
+        self.rows.iter().map(size).collect()
     }
 }
 

@@ -153,8 +153,14 @@ fn largest_bucket(buckets: &[Bucket]) -> SlotRange {
     }
 }
 
-/// Returns the SQL for the size of a row with its index entries. Index pages are about two thirds full.
+/// Returns the SQL for the size of a row with its index entries.
 fn row_bytes(table: &Table) -> String {
+    let fixed = fixed_row_bytes(table);
+    encrypted_length(table).map_or_else(|| fixed.to_string(), |length| format!("{fixed} + {length}"))
+}
+
+/// Returns that size without the encrypted columns. Index pages are about two thirds full.
+pub(crate) fn fixed_row_bytes(table: &Table) -> u64 {
     let width = |columns: &[Column]| {
         columns
             .iter()
@@ -166,7 +172,5 @@ fn row_bytes(table: &Table) -> String {
     } else {
         SECONDARY_KEY + ENTRY_OVERHEAD
     };
-    let fixed =
-        ROW_OVERHEAD + width(table.columns) + (width(table.key()) + ENTRY_OVERHEAD + secondary) * 3 / 2;
-    encrypted_length(table).map_or_else(|| fixed.to_string(), |length| format!("{fixed} + {length}"))
+    ROW_OVERHEAD + width(table.columns) + (width(table.key()) + ENTRY_OVERHEAD + secondary) * 3 / 2
 }

@@ -299,7 +299,7 @@ attributes! {
     }
 
     DATABASE_STATE = "tim.operator.database.state" {
-        description: "`Provisioning`, `Serving`, `Draining`, `Retired`",
+        description: "`Provisioning`, `Serving`, `Draining`, `Retired`, `Replaced`",
     }
 
     RECONCILE_OUTCOME = "tim.reconcile.outcome" {

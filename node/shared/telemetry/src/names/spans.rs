@@ -202,6 +202,12 @@ spans! {
         attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME, ERROR_TYPE],
     }
 
+    OPERATOR_RESTORE = "tim.operator.restore" {
+        kind: "INTERNAL",
+        description: "a restore, emitted when it is complete or has failed; root span",
+        attributes: [K8S_NAMESPACE_NAME, CLUSTER_NAME, OPERATION_SUBJECT, OPERATION_OUTCOME, ERROR_TYPE],
+    }
+
     OPERATOR_WAIT = "tim.operator.wait" {
         kind: "INTERNAL",
         description: "a period in which an operation of the operator waits for one thing, or is stalled by one error; child of the operation",
