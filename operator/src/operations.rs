@@ -1,4 +1,4 @@
-//! One trace for each update, scaling, plan, backup and database creation.
+//! One trace for each update, scaling, plan, backup, restore and database creation.
 //!
 //! [`status`] reads from an object's status which operations are running, and what each waits for.
 //! [`Operations`] compares that with the previous reconciliation, and emits a span for each wait and each
@@ -33,6 +33,7 @@ enum Kind {
     Plan,
     Database,
     Backup,
+    Restore,
 }
 
 impl Kind {
@@ -43,6 +44,7 @@ impl Kind {
             Self::Plan => &names::OPERATOR_PLAN,
             Self::Database => &names::OPERATOR_DATABASE,
             Self::Backup => &names::OPERATOR_BACKUP,
+            Self::Restore => &names::OPERATOR_RESTORE,
         }
     }
 }
@@ -209,7 +211,7 @@ fn served_by<'a>(running: &'a mut [Running], action: &Action) -> Option<&'a mut 
             ..
         } => operation.kind == Kind::Scaling,
         Action::Drain { .. } | Action::DeleteNode { .. } => operation.kind == Kind::Update,
-        _ => matches!(operation.kind, Kind::Scaling | Kind::Update),
+        _ => matches!(operation.kind, Kind::Scaling | Kind::Update | Kind::Restore),
     };
     running.iter_mut().find(|running| serves(&running.operation))
 }
@@ -254,6 +256,7 @@ fn announce(object: &Object, operation: &Operation, event: &str, verb: &str) {
         Kind::Plan => ("Plan", format!("the plan {subject}")),
         Kind::Database => ("DatabaseCreation", format!("the creation of database {subject}")),
         Kind::Backup => ("Backup", format!("the backup {subject}")),
+        Kind::Restore => ("Restore", format!("the restore of backup {subject}")),
     };
     with_trace(Some(operation.trace().context()), || {
         log::info(object, &format!("{kind}{event}"), &format!("{name} {verb}"));

@@ -1,6 +1,6 @@
 //! Reads, creates and renews the Secrets that the operator generates.
 //!
-//! The storage key and the federation key are created once. They have no owner, so that they outlive the
+//! The storage key, the federation key, the CA and the admin token have no owner, so that they outlive the
 //! TimCluster.
 
 use crate::context::Context;
@@ -18,7 +18,7 @@ use tim_crds::{TimCluster, labels};
 use tim_plan::SecretKind;
 use tim_plan::action::ObjectId;
 use tim_plan::observed::{Certificate, KeyRing, Secrets};
-use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection};
+use tim_plan::ownership::{Ownership, controller_reference, missing_prune_protection, retention_patch};
 use tim_plan::trust::{
     ADMINISTRATOR_TOKEN_FILE, AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, FEDERATION_KEY_FILE, Holder,
     KEY_RING_FILE, OPERATOR_CERTIFICATE_FILE, OPERATOR_KEY_FILE, STORAGE_KEY_FILE, TrustError,
@@ -189,11 +189,11 @@ impl ClusterSecrets {
             .filter_map(|kind| self.metadata(kind))
     }
 
-    /// Returns the retained keys that have the cluster's labels and no protection from pruning.
+    /// Returns the retained keys that would be pruned, or deleted with the cluster.
     pub(crate) fn unprotected_keys(&self, cluster: &TimCluster) -> Vec<ObjectId> {
-        let exposed = self.retained().filter(|metadata| {
-            Ownership::of(metadata, cluster).is_ours() && !missing_prune_protection(metadata).is_empty()
-        });
+        let exposed = self
+            .retained()
+            .filter(|metadata| retention_patch(metadata, cluster).is_some());
         exposed
             .filter_map(|metadata| Some(ObjectId::new("Secret", metadata.name.clone()?)))
             .collect()

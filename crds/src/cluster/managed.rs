@@ -127,4 +127,6 @@ pub enum DatabaseState {
     Draining,
     /// It holds no data of the cluster.
     Retired,
+    /// A restore has taken its place. It keeps its data until you delete it.
+    Replaced,
 }

@@ -67,6 +67,11 @@ impl Failure {
         self.exit
     }
 
+    /// Returns the cause and its details.
+    pub fn report(&self) -> &Report {
+        &self.report
+    }
+
     /// Returns the error code.
     pub fn code(&self) -> &'static str {
         self.report.cause().code

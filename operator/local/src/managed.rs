@@ -93,6 +93,31 @@ pub fn create_first(directory: &ClusterDirectory, cluster: &TimCluster) -> Resul
     Ok(())
 }
 
+/// Adds up to `further` databases for a restore that does not fit, within `maxCount`. Returns whether it has
+/// added any.
+///
+/// # Errors
+/// The data directory cannot be read or written.
+pub fn add_for_restore(
+    directory: &ClusterDirectory,
+    cluster: &TimCluster,
+    further: u32,
+) -> Result<bool, FileError> {
+    let spec = cluster.spec.managed_databases.as_ref();
+    let limit = spec.and_then(|spec| spec.max_count).unwrap_or(0);
+    let names = existing(directory)?;
+    let highest = names
+        .iter()
+        .filter_map(|name| managed::number(name))
+        .max()
+        .unwrap_or(0);
+    let added = further.min(limit.saturating_sub(names.len() as u32));
+    for number in highest + 1..=highest + added {
+        carry_out(directory, &Action::Create(managed::name(number)))?;
+    }
+    Ok(added > 0)
+}
+
 pub(crate) fn carry_out(directory: &ClusterDirectory, action: &Action) -> Result<(), FileError> {
     create_folder(&directory.data())?;
     match action {

@@ -167,9 +167,14 @@ impl SecretKind {
         Self::Administrator,
         Self::Federation,
     ];
-    /// The keys that cannot be regenerated. They have no owner, so that they outlive the TimCluster like its
-    /// data.
-    pub const RETAINED: [Self; 2] = [Self::Storage, Self::Federation];
+    /// The Secrets that stored data, clients or backends rely on. They have no owner, so that they outlive the
+    /// TimCluster like its data.
+    pub const RETAINED: [Self; 4] = [
+        Self::Storage,
+        Self::Federation,
+        Self::Authority,
+        Self::Administrator,
+    ];
 
     /// Returns whether the operator does not need to write it, so that a user or a secret manager may provide
     /// it.

@@ -86,11 +86,27 @@ struct Work {
 
 /// Plans one reconciliation.
 pub fn plan(observed: &Observed) -> Plan {
+    let Some(report) = backup::earlier_nodes(observed) else {
+        return plan_with(observed, None);
+    };
+    // Their partition map must not reach the status.
+    let mut own = observed.clone();
+    own.nodes.clear();
+    own.workload = None;
+    Plan {
+        actions: Vec::new(),
+        ..plan_with(&own, Some(Problem::blocking(Area::Nodes, report)))
+    }
+}
+
+/// `obstacle` is reported before all other problems.
+fn plan_with(observed: &Observed, obstacle: Option<Problem>) -> Plan {
     let intent = Intent::of(observed);
     let observed = &*facts::without_surplus_lost_nodes(observed, &intent);
     let mut managed = managed::plan(observed, &intent);
     let observed = &*managed::without_expected_errors(observed);
-    let mut problems = managed.take_problems(problems::find(observed, &intent));
+    let mut problems = Vec::from_iter(obstacle);
+    problems.extend(managed.take_problems(problems::find(observed, &intent)));
     let blocked = problems.iter().any(|problem| problem.blocks);
     let mut work = Work {
         layout: managed.layout(observed, &intent),

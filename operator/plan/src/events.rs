@@ -126,6 +126,7 @@ fn of_databases(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Even
             DatabaseState::Serving => format!("the nodes have opened database {name}"),
             DatabaseState::Draining => format!("moving the data of {name} to the other databases"),
             DatabaseState::Retired => format!("database {name} is retired: {}", database.message),
+            DatabaseState::Replaced => format!("database {name} is replaced: {}", database.message),
         };
         events.push(Event::normal(
             &format!("Database{:?}", database.state),

@@ -190,6 +190,9 @@ fn restarting_settings(
     // their machine.
     if let Some(restore) = crate::backup::unfinished_restore(cluster) {
         settings["restore"] = json!(restore);
+        for (variable, value) in crate::restore::capacity_variables(spec) {
+            settings[variable] = json!(value);
+        }
     }
     if let Some(id) = crate::backup::restore_id(cluster) {
         settings["restoreId"] = json!(id);

@@ -42,6 +42,7 @@ pub mod provided_key;
 pub mod quantity;
 pub mod repartition;
 pub mod replace_request;
+pub mod restore;
 pub mod restrictions;
 pub mod secret_files;
 pub mod steps;

@@ -8,6 +8,7 @@
 //! ordinary entries of `spec.databases` in Balanced mode. The decisions are in `cluster::managed`.
 
 pub mod objects;
+mod replacement;
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -37,6 +38,12 @@ pub struct Ledger {
     pub wanted: u32,
     /// Oldest first.
     pub databases: Vec<ManagedDatabaseStatus>,
+    /// The identity of the latest restore that was given new databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<String>,
+    /// Until that is complete, the databases that were in use before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before_restore: Option<Vec<ManagedDatabaseStatus>>,
 }
 
 /// What a driver has read about the managed databases. Empty without `spec.managedDatabases`.
@@ -71,7 +78,8 @@ pub struct Found {
     pub is_retired: bool,
     /// Whether it was written from an earlier spec.
     pub is_outdated: bool,
-    /// Whether an evaluation database has its volume, but has lost its StatefulSet or Service.
+    /// Whether an evaluation database has its volume, but has lost its StatefulSet, its Service, or a Secret
+    /// of which the nodes have a copy.
     pub is_incomplete: bool,
     /// When the operator last changed it.
     pub updated: Option<Timestamp>,
@@ -132,7 +140,7 @@ impl Inventory {
     }
 
     /// Sets the ledger in effect: the stored one, and the objects with the cluster's ID that it lacks, as
-    /// after a restore.
+    /// after a namespace restore. A new `spec.restore` sets them all aside.
     pub fn adopt(&mut self, cluster: &TimCluster, now: Timestamp) {
         let mut ledger = self.known(cluster);
         for found in self.objects.iter().filter(|found| !found.is_foreign) {
@@ -143,12 +151,15 @@ impl Inventory {
             database.created = true;
             if found.is_retired {
                 database.state = DatabaseState::Retired;
+            } else if ledger.has_begun_restore(cluster) {
+                database.state = DatabaseState::Replaced;
             } else {
                 // It may hold slots, so the nodes need it from the start.
                 database.weight = Some(1);
             }
             ledger.add_existing(database);
         }
+        ledger.follow_restore(cluster, now);
         // An entry of `spec.databases` takes over the managed database of its name.
         ledger
             .databases
@@ -237,6 +248,11 @@ pub(crate) fn is_active(database: &ManagedDatabaseStatus) -> bool {
         database.state,
         DatabaseState::Provisioning | DatabaseState::Serving
     )
+}
+
+/// Returns whether the cluster has stopped using a database.
+pub(crate) fn is_unused(database: &ManagedDatabaseStatus) -> bool {
+    matches!(database.state, DatabaseState::Retired | DatabaseState::Replaced)
 }
 
 /// Returns the name of the database with this number.

@@ -89,6 +89,20 @@ pub fn prune_protection_patch(object: &ObjectMeta) -> Value {
     json!({"metadata": {"uid": object.uid, "annotations": annotations}})
 }
 
+/// Returns a strategic merge patch after which a retained Secret outlives the cluster, or `None` if it does.
+/// Version 0.8.0 and earlier made the cluster the owner of its CA and its admin token.
+pub fn retention_patch(secret: &ObjectMeta, cluster: &TimCluster) -> Option<Value> {
+    let mut patch = prune_protection_patch(secret);
+    match Ownership::of(secret, cluster) {
+        Ownership::Owned => {
+            patch["metadata"]["ownerReferences"] = json!([{"$patch": "delete", "uid": cluster.metadata.uid}]);
+            Some(patch)
+        }
+        Ownership::Orphaned if !missing_prune_protection(secret).is_empty() => Some(patch),
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -100,6 +114,20 @@ mod tests {
             assert!(!ownership.allows_use_as(SecretKind::NodeTls), "{ownership:?}");
         }
         assert!(Ownership::Unmanaged.allows_use_as(SecretKind::Storage));
+    }
+
+    #[test]
+    fn a_retained_secret_of_an_earlier_release_loses_its_owner() {
+        let mut cluster = TimCluster::new("chat", Default::default());
+        cluster.metadata.uid = Some("u".into());
+        let mut secret = ObjectMeta::default();
+        assert_eq!(retention_patch(&secret, &cluster), None);
+        secret.owner_references = Some(Vec::from_iter(controller_reference(&cluster)));
+        let patch = retention_patch(&secret, &cluster).unwrap();
+        assert_eq!(
+            patch["metadata"]["ownerReferences"],
+            json!([{"$patch": "delete", "uid": "u"}])
+        );
     }
 
     #[test]

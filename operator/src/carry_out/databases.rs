@@ -123,10 +123,15 @@ impl Database<'_> {
         let claim = parts.and_then(|parts| parts.claim.as_ref());
         match action {
             Action::Create(_) => {
-                self.create_secret().await?;
+                let password =
+                    trust::new_database_password().map_err(|error| Failure::Trust(error.to_string()))?;
+                self.create_secret(&password).await?;
                 self.apply_evaluation(None).await
             }
             Action::Update(_) => {
+                if let Some(password) = self.read.lost_passwords.get(self.name) {
+                    self.create_secret(password).await?;
+                }
                 // First, because the StatefulSet's hash marks the update as done.
                 let size = objects::evaluation_volume(self.cluster);
                 if claim
@@ -173,9 +178,8 @@ impl Database<'_> {
     }
 
     /// Keeps the Secret of an interrupted attempt.
-    async fn create_secret(&self) -> Result<(), Failure> {
-        let password = trust::new_database_password().map_err(|error| Failure::Trust(error.to_string()))?;
-        let secret = serde_json::from_value(objects::evaluation_secret(self.cluster, self.name, &password))?;
+    async fn create_secret(&self, password: &str) -> Result<(), Failure> {
+        let secret = serde_json::from_value(objects::evaluation_secret(self.cluster, self.name, password))?;
         self.context.api_writes.add(1, &[]);
         match namespaced::<Secret>(self.context, self.cluster)
             .create(&PostParams::default(), &secret)

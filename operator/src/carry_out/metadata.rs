@@ -23,26 +23,22 @@ pub(super) async fn adopt_secret(context: &Context, cluster: &TimCluster, name: 
     patch(context, cluster, &ObjectId::new("Secret", name), adoption).await
 }
 
-/// Protects a retained key or a volume claim from pruning.
+/// Protects a retained key or a volume claim from pruning, and a key also from the garbage collector.
 pub(super) async fn protect(context: &Context, seen: &ObservedCluster, id: &ObjectId) -> Result<(), Failure> {
     let snapshot = &seen.snapshot;
-    let metadata = match id.kind.as_str() {
-        "Secret" => snapshot
-            .secrets
-            .retained()
-            .find(|metadata| metadata.name.as_ref() == Some(&id.name)),
-        _ => names::node_of_claim(&id.name).and_then(|node| Some(&snapshot.claims.get(node)?.metadata)),
+    let cluster = &seen.observed.cluster;
+    let changes = if id.kind == "Secret" {
+        let mut keys = snapshot.secrets.retained();
+        let key = keys.find(|metadata| metadata.name.as_ref() == Some(&id.name));
+        key.and_then(|key| ownership::retention_patch(key, cluster))
+    } else {
+        let claim = names::node_of_claim(&id.name).and_then(|node| snapshot.claims.get(node));
+        claim.map(|claim| ownership::prune_protection_patch(&claim.metadata))
     };
-    let Some(metadata) = metadata else {
-        return Ok(());
-    };
-    patch(
-        context,
-        &seen.observed.cluster,
-        id,
-        ownership::prune_protection_patch(metadata),
-    )
-    .await
+    match changes {
+        Some(changes) => patch(context, cluster, id, changes).await,
+        None => Ok(()),
+    }
 }
 
 /// Brings `spec.commonMetadata` up to date on a pod, a volume claim or a generated key.

@@ -16,6 +16,7 @@ use tim_catalogue::{Report, kubernetes_databases::TEMPLATE_UNUSABLE};
 use tim_crds::cluster::{DatabaseState, ObjectKind};
 use tim_crds::{TimCluster, labels};
 use tim_plan::managed::{self, Found, Inventory, objects};
+use tim_plan::names;
 
 /// The managed databases of a cluster, with what is needed to change them.
 #[derive(Clone, Default)]
@@ -27,6 +28,8 @@ pub(crate) struct ManagedDatabases {
     pub(crate) uids: BTreeMap<(ObjectKind, String), String>,
     /// The parts of the evaluation databases, by database.
     pub(crate) evaluation: BTreeMap<String, Parts>,
+    /// The passwords of the evaluation databases whose Secret is gone, from the nodes' copy of the DSN.
+    pub(crate) lost_passwords: BTreeMap<String, String>,
 }
 
 /// The objects of an evaluation database that exist.
@@ -69,10 +72,34 @@ impl ManagedDatabases {
             if is_taken && database.template.is_none() && !database.created {
                 read.inventory.objects.insert(0, foreign(&database.name));
             }
+            if found.is_none() && database.template.is_none() && database.weight.is_some() {
+                read.recover_password(context, cluster, &database.name).await?;
+            }
             let dsn = objects::dsn(found.map(data).as_ref(), &reference.key);
             read.inventory.dsns.insert(database.name, dsn);
         }
         Ok(read)
+    }
+
+    async fn recover_password(
+        &mut self,
+        context: &Context,
+        cluster: &TimCluster,
+        database: &str,
+    ) -> Result<(), Failure> {
+        let copies = secret(context, cluster, &names::databases_secret(&cluster.name_any())).await?;
+        let copies = copies.map(data).unwrap_or_default();
+        let password = copies
+            .get(database)
+            .and_then(|dsn| objects::evaluation_password(dsn));
+        let mut all = self.inventory.objects.iter_mut();
+        let found = all.find(|found| found.name == database && found.template.is_none());
+        if let (Some(password), Some(found)) = (password, found) {
+            found.is_incomplete = true;
+            self.lost_passwords
+                .insert(database.to_owned(), password.to_owned());
+        }
+        Ok(())
     }
 
     /// Returns whether a change of an object may go unnoticed, because its kind is not watched.

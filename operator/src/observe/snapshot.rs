@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
 use tim_crds::{TimBackup, TimCluster, TimRepartition};
 use tim_plan::action::ObjectId;
+use tim_plan::adoption::with_finished_restore;
 use tim_plan::objects::DatabaseSecrets;
 use tim_plan::observed::{ListenerCertificate, Warning};
 use tim_plan::ownership::Ownership;
@@ -54,8 +55,6 @@ pub(crate) struct Snapshot {
 impl Snapshot {
     #[tim_macros::boxed]
     pub(super) async fn read(context: &Context, cluster: &TimCluster) -> Result<Self, Failure> {
-        let managed = ManagedDatabases::read(context, cluster).await?;
-        let cluster = &*managed.inventory.merge(cluster);
         let name = cluster.name_any();
         let namespace = cluster.namespace().unwrap_or_default();
         let client = || context.client.clone();
@@ -63,6 +62,10 @@ impl Snapshot {
             .get_opt(&names::workload(&name))
             .await
             .map_err(Failure::api(format!("read StatefulSet {name}")))?;
+        // First, because an unfinished restore sets the managed databases aside.
+        let cluster = &*with_finished_restore(cluster, stateful_set.as_ref().map(|set| &set.metadata));
+        let managed = ManagedDatabases::read(context, cluster).await?;
+        let cluster = &*managed.inventory.merge(cluster);
         let pods = Api::<Pod>::namespaced(client(), &namespace)
             .list(&selector(&name))
             .await

@@ -4,6 +4,7 @@ use super::Kind;
 use crate::log::{code_of, error_type};
 use jiff::Timestamp;
 use kube::ResourceExt as _;
+use tim_catalogue::{kubernetes_backup::RESTORE_STILL_RUNNING, kubernetes_restore::EARLIER_NODES_RUN};
 use tim_crds::backup::BackupPhase;
 use tim_crds::cluster::{BalanceState, ClusterPhase, DatabaseState};
 use tim_crds::{Condition, TimBackup, TimBackupStatus, TimCluster, TimClusterStatus};
@@ -129,6 +130,7 @@ pub(super) fn of_cluster(
         }
     }
     operations.extend(plan(&uid, status));
+    operations.extend(restore(cluster, status));
     operations
 }
 
@@ -164,6 +166,48 @@ fn wait_of_nodes(status: &TimClusterStatus) -> Wait {
     Wait::new(phase, message, is_failing && code_of(message).is_some())
 }
 
+/// Returns the restore, unless it has failed. Kubernetes retries without end, so a failure must end the
+/// operation for its trace to be emitted. One that fails at once lasts until the second status.
+fn restore(cluster: &TimCluster, status: &TimClusterStatus) -> Option<Operation> {
+    let is_restoring = |status: &TimClusterStatus| {
+        condition(status, "Restoring").is_some_and(|restoring| restoring.status == "True")
+    };
+    let name = &cluster
+        .spec
+        .restore
+        .as_ref()
+        .filter(|_| is_restoring(status))?
+        .backup_name;
+    let failure = restore_failure(status);
+    if failure.is_some() && cluster.status.as_ref().is_some_and(is_restoring) {
+        return None;
+    }
+    // An attempt after a correction has another revision, or follows the end of a stall.
+    let since = condition(status, "Stalled").map(|stalled| stalled.last_transition_time.0);
+    let id = format!(
+        "{}/restore/{}/{}",
+        cluster.uid().unwrap_or_default(),
+        status.update_revision.as_deref().unwrap_or_default(),
+        since.map_or(0, Timestamp::as_second)
+    );
+    let message = status.phase_reason.as_deref().unwrap_or_default();
+    Some(Operation {
+        kind: Kind::Restore,
+        subject: name.clone(),
+        id,
+        since,
+        wait: Wait::new("Restoring", message, failure.is_some()),
+        steps: Vec::new(),
+    })
+}
+
+/// Returns the `error.type` of the problem that keeps a restore from running.
+fn restore_failure(status: &TimClusterStatus) -> Option<&'static str> {
+    let message = status.phase_reason.as_deref()?;
+    let waits = [RESTORE_STILL_RUNNING.code, EARLIER_NODES_RUN.code];
+    (!waits.contains(&code_of(message)?)).then(|| error_type(message))
+}
+
 /// Returns the balanced plan, or else the steps towards the layout.
 fn plan(uid: &str, status: &TimClusterStatus) -> Option<Operation> {
     let differs = condition(status, "LayoutDiffers")?;
@@ -183,12 +227,19 @@ fn plan(uid: &str, status: &TimClusterStatus) -> Option<Operation> {
             (&layout.layout_hash, layout.first_step, is_halted)
         }
     };
+    let mut wait = Wait::new(&differs.reason, &differs.message, is_halted);
+    // A step that is being retried has its error after its name.
+    let error = differs
+        .message
+        .find("TIM-")
+        .map(|start| &differs.message[start..]);
+    wait.error_type = wait.error_type.or(error.map(error_type));
     Some(Operation {
         kind: Kind::Plan,
         subject: subject.clone(),
         id: format!("{uid}/{subject}/{number}"),
         since: Some(differs.last_transition_time.0),
-        wait: Wait::new(&differs.reason, &differs.message, is_halted),
+        wait,
         steps: Vec::new(),
     })
 }
@@ -217,6 +268,8 @@ pub(super) fn cluster_outcome(
             .layout_plan
             .iter()
             .any(|layout| layout.layout_hash == *subject),
+        Kind::Restore if next.restored_from.is_some() => true,
+        Kind::Restore => return restore_failure(next).map_or(Outcome::Abandoned, Outcome::Failed),
         Kind::Backup => false,
     };
     if is_complete {

@@ -246,6 +246,62 @@ fn failed_backup_has_its_attempts_and_its_cause() {
 }
 
 #[test]
+fn failed_restore_ends_its_trace_and_its_correction_begins_another() {
+    let s3 = json!({"bucket": "backups", "credentialsSecretRef": {"name": "s3"}});
+    let mut cluster = TimCluster::default();
+    cluster.spec.restore = serde_json::from_value(json!({"backupName": "monday", "s3": s3})).unwrap();
+    let restoring = |reason: &str| {
+        let conditions = [condition("Restoring", "True", "Restoring", "")];
+        with(
+            "Pending",
+            reason,
+            &json!({"currentRevision": null, "conditions": conditions}),
+        )
+    };
+    let restored = running(&json!({"restoredFrom": "monday"}));
+    let statuses = [
+        restoring(STALL),
+        restoring(STALL),
+        restoring(STALL),
+        restoring("starting"),
+        restored,
+    ];
+    let mut known = Vec::new();
+    let mut found = Vec::new();
+    for (second, next) in statuses.into_iter().enumerate() {
+        let changes = advance(&mut known, status::of_cluster(&cluster, &next, false), at(second));
+        found.extend(lines(changes, |ended| {
+            status::cluster_outcome(ended, &cluster, &next, &next)
+        }));
+        cluster.status = Some(next);
+    }
+    let failed = format!("Failed({:?}) from 0", tim_catalogue::node::NODE_UNREACHABLE.name);
+    let expected = [
+        "Restore monday",
+        "failure from 0: TIM-N104 chat-2 is not ready",
+        &failed,
+        "Restore monday",
+        "wait from 3: starting",
+        "Completed from 3",
+    ];
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn wait_for_a_retried_step_has_its_error() {
+    let plan = json!({"layoutHash": "x", "firstStep": 1, "remaining": 2});
+    let differs = condition(
+        "LayoutDiffers",
+        "True",
+        "Converging",
+        "step 1 of 2: TIM-R122 d1 is locked",
+    );
+    let retrying = running(&json!({"layoutPlan": plan, "conditions": [differs]}));
+    let operations = status::of_cluster(&TimCluster::default(), &retrying, false);
+    assert_eq!(operations[0].wait.error_type, Some("repartition_step_timed_out"));
+}
+
+#[test]
 fn spans_of_a_flapping_operation_are_bounded() {
     let flapping = (0..1_000).map(|count| with("Updating", &format!("state {}", count % 2), &json!({})));
     assert_eq!(follow(&flapping.collect::<Vec<_>>()).len(), 1 + 63);

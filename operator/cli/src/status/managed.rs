@@ -13,7 +13,7 @@ use tim_crds::TimClusterStatus;
 pub struct ManagedDatabaseRow {
     /// Its name in the partition map.
     pub name: String,
-    /// `Provisioning`, `Serving`, `Draining` or `Retired`.
+    /// `Provisioning`, `Serving`, `Draining`, `Retired` or `Replaced`.
     pub state: String,
     /// What it waits for, or what to know about it; may be empty.
     pub message: String,

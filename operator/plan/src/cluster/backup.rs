@@ -1,7 +1,7 @@
 //! Backups and restores in the plan of a cluster. The restore itself runs in an init container of every pod.
 
 use jiff::SignedDuration;
-use tim_catalogue::{Report, kubernetes_backup as causes, storage};
+use tim_catalogue::{Report, kubernetes_backup as causes, kubernetes_restore::EARLIER_NODES_RUN, storage};
 use tim_crds::TimCluster;
 
 use super::facts;
@@ -102,12 +102,39 @@ pub(super) fn missing_key(observed: &Observed, kind: SecretKind) -> Option<Repor
     Some(Report::new(&causes::RESTORE_KEY_MISSING, observation))
 }
 
-/// Reports a volume that exists before the cluster that starts from a backup has created any.
+/// Reports the nodes of an earlier TimCluster, which must be gone before a restore begins.
+pub(super) fn earlier_nodes(observed: &Observed) -> Option<Report> {
+    let cluster = &observed.cluster;
+    unfinished_restore(cluster).filter(|_| cluster.metadata.deletion_timestamp.is_none())?;
+    let observation = if observed.kubernetes.adoption.workload_is_orphaned {
+        let workload = names::workload(cluster.metadata.name.as_deref()?);
+        format!("StatefulSet {workload} is older than this TimCluster; delete it to begin the restore")
+    } else {
+        let created = cluster.metadata.creation_timestamp.as_ref()?.0;
+        let node = observed.nodes.iter().find(|node| node.created < created)?;
+        format!(
+            "the restore begins when pod {} of the earlier cluster has stopped",
+            node.name
+        )
+    };
+    Some(Report::new(&EARLIER_NODES_RUN, observation))
+}
+
+/// Reports an earlier cluster's volume, if the restore would write its SQLite database there. With other
+/// databases, the nodes discard what is outdated.
 pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
-    let is_new = observed.cluster.spec.restore.is_some() && !super::problems::has_been_made(observed);
-    let claim = names::volume_claim(observed.volumes.keys().next().filter(|_| is_new)?);
+    let spec = &observed.cluster.spec;
+    let is_new = spec.restore.is_some() && !super::problems::has_been_made(observed);
+    let is_on_volume = spec.managed_databases.is_none() && super::volumes::hold_data(observed);
+    let claim = names::volume_claim(
+        observed
+            .volumes
+            .keys()
+            .next()
+            .filter(|_| is_new && is_on_volume)?,
+    );
     let observation = format!(
-        "a restore needs new volumes, but claim {claim} exists; use another cluster name, or delete the claim if its data is not needed"
+        "a restore into SQLite needs a new volume, but claim {claim} exists; use another cluster name, or delete the claim if its data is not needed"
     );
     Some(Report::new(&causes::RESTORE_ON_OLD_VOLUME, observation))
 }

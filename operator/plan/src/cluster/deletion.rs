@@ -63,7 +63,7 @@ pub(super) fn plan(observed: &Observed) -> Vec<Action> {
 }
 
 /// Returns the keys that are deleted with the volumes. Those must hold all data: declared databases and
-/// backups remain, and are unreadable without the storage key.
+/// backups remain, and are unreadable without the storage key. The CA and the admin token last as long as it.
 fn disposable_keys(observed: &Observed) -> Vec<SecretKind> {
     let spec = &observed.cluster.spec;
     let nothing_stays = spec.storage.retain.when_deleted == RetainPolicy::Delete
@@ -73,7 +73,11 @@ fn disposable_keys(observed: &Observed) -> Vec<SecretKind> {
         && !super::backup::needs_key(&observed.cluster);
     let mut keys = Vec::new();
     if nothing_stays && spec.storage_key_secret_ref.is_none() {
-        keys.push(SecretKind::Storage);
+        keys.extend([
+            SecretKind::Storage,
+            SecretKind::Authority,
+            SecretKind::Administrator,
+        ]);
     }
     if nothing_stays && spec.federation.is_some() {
         keys.push(SecretKind::Federation);

@@ -26,6 +26,7 @@ use super::{
     waits::Wait,
 };
 use crate::{
+    backup::unfinished_restore,
     databases::{Usage, unopened},
     intent::Intent,
     managed::{self, Action, Inventory, Presence, objects},
@@ -193,7 +194,14 @@ impl Facts<'_> {
     /// Returns whether no node can have used any database.
     fn is_new(&self) -> bool {
         let mut databases = self.inventory.ledger.databases.iter();
-        !problems::has_been_made(self.observed) && databases.all(|database| database.weight.is_none())
+        (self.is_restoring() || !problems::has_been_made(self.observed))
+            && databases.all(|database| database.weight.is_none())
+    }
+
+    /// Returns whether the nodes still wait for a restore, and so open no database.
+    fn is_restoring(&self) -> bool {
+        let mut nodes = self.observed.nodes.iter();
+        unfinished_restore(&self.observed.cluster).is_some() && nodes.all(|node| node.report.is_none())
     }
 
     /// Returns whether a database has the kind that the spec asks for.
@@ -286,7 +294,7 @@ impl Facts<'_> {
 
     fn problems(&self) -> Vec<Problem> {
         let databases = self.inventory.ledger.databases.iter();
-        let used = databases.filter(|database| database.state != DatabaseState::Retired);
+        let used = databases.filter(|database| !managed::is_unused(database));
         let mut reports: Vec<Report> = self.inventory.problem.iter().cloned().collect();
         reports.extend(self.template_problem());
         reports.extend(used.filter_map(|database| self.problem_of(database)));
@@ -298,7 +306,7 @@ impl Facts<'_> {
     /// Returns the next change of a database's object.
     fn action(&self, database: &Entry, updates: &updates::Updates) -> Option<Action> {
         let name = database.name.clone();
-        let is_retired = database.state == DatabaseState::Retired;
+        let is_retired = managed::is_unused(database);
         match self.inventory.presence(database) {
             // Only an entry that nodes have never been given can be created empty.
             Presence::Missing => {
@@ -308,6 +316,7 @@ impl Facts<'_> {
             Presence::Ours(found) if found.is_retired != is_retired => {
                 Some(Action::Label { name, is_retired })
             }
+            Presence::Ours(_) if database.state == DatabaseState::Replaced => None,
             Presence::Ours(_) if is_retired => deletion::obstacle(self, database)
                 .is_none()
                 .then_some(Action::Delete(name)),
@@ -345,6 +354,10 @@ impl Facts<'_> {
             DatabaseState::Retired => {
                 deletion::obstacle(self, database).unwrap_or_else(|| "being deleted".to_owned())
             }
+            DatabaseState::Replaced => format!(
+                "keeps its data from before the restore; once you no longer need that, delete {}",
+                deletion::parts(self, database)
+            ),
         }
     }
 }

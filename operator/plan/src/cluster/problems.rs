@@ -51,7 +51,7 @@ pub(super) enum Area {
 }
 
 impl Problem {
-    fn blocking(area: Area, report: Report) -> Self {
+    pub(super) fn blocking(area: Area, report: Report) -> Self {
         Self {
             stalls: report.cause().severity == Severity::Stays,
             report,
@@ -299,8 +299,12 @@ fn secrets(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
 fn databases(observed: &Observed, problems: &mut Vec<Problem>) {
     for (index, database) in observed.cluster.spec.databases.iter().enumerate() {
         let reference = &database.dsn_secret_ref;
+        let entry = match observed.managed.ledger.get(&database.name) {
+            Some(_) => "managed database".to_owned(),
+            None => format!("databases[{index}]"),
+        };
         let place = format!(
-            "databases[{index}] \"{}\": Secret {}, key {}",
+            "{entry} \"{}\": Secret {}, key {}",
             database.name, reference.name, reference.key
         );
         let report = match observed.databases.get(&database.name) {

@@ -186,6 +186,14 @@ pub fn evaluation_secret(cluster: &TimCluster, database: &str, password: &str) -
     })
 }
 
+/// Returns the password in the DSN of an evaluation database.
+pub fn evaluation_password(dsn: &[u8]) -> Option<&str> {
+    let rest = str::from_utf8(dsn)
+        .ok()?
+        .strip_prefix(&format!("postgres://{USER}:"))?;
+    Some(rest.split_once('@')?.0)
+}
+
 fn selector(cluster: &TimCluster, database: &str) -> Value {
     json!({
         labels::LABEL_NAME: NAME,

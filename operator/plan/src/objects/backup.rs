@@ -12,6 +12,7 @@ use super::{CONTAINER, RESTORE_CONTAINER, Source, pod::SECRET_MODE};
 use crate::{
     attachments::{credential_files, s3_section},
     backup::{restore_id, unfinished_restore},
+    restore::capacity_variables,
 };
 
 /// A volume with a `[backup]` section and its credentials. A restore has its own, because its bucket may
@@ -81,11 +82,9 @@ pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
     if let Some(restore) = unfinished_restore(cluster) {
         let mut container = restore_container(pod["containers"][index].clone(), restore);
         // A variable, because a node of an earlier release would refuse the flag.
-        if let Some(id) = restore_id(cluster) {
-            push(
-                &mut container["env"],
-                json!({"name": "TIM_RESTORE_ID", "value": id}),
-            );
+        let id = restore_id(cluster).map(|id| ("TIM_RESTORE_ID", id.to_owned()));
+        for (name, value) in id.into_iter().chain(capacity_variables(&cluster.spec)) {
+            push(&mut container["env"], json!({"name": name, "value": value}));
         }
         // Last, so that a database proxy in a sidecar is already running.
         push(&mut pod["initContainers"], container);

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
+use tim_config::RESTORE_ID_FILE;
 use tim_crds::TimCluster;
 
 use super::{meta::cluster_metadata, paths};
 use crate::{
+    backup::restore_id,
     databases::{LIST_FILE, Usage, parse_list, render_list},
     names,
     observed::Dsn,
@@ -46,6 +48,7 @@ pub(super) fn secret(usage: &Usage<'_>, secrets: &DatabaseSecrets) -> (Value, BT
         states.insert(name.clone(), state);
     }
     data.insert(LIST_FILE.to_owned(), render_list(cluster, &list).into_bytes());
+    data.extend(latest_restore(usage, secrets).map(|id| (RESTORE_ID_FILE.to_owned(), id)));
     let data: Value = data
         .into_iter()
         .map(|(key, value)| (key, STANDARD.encode(value)))
@@ -54,6 +57,22 @@ pub(super) fn secret(usage: &Usage<'_>, secrets: &DatabaseSecrets) -> (Value, BT
     let metadata = cluster_metadata(cluster, &name);
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data});
     (secret, states)
+}
+
+/// Returns the identity by which nodes discard older state from their volumes. It stays after the restore,
+/// for volumes that have no pod yet.
+fn latest_restore(usage: &Usage<'_>, secrets: &DatabaseSecrets) -> Option<Vec<u8>> {
+    if let Some(id) = restore_id(usage.cluster) {
+        return Some(id.into());
+    }
+    // These nodes do not record it, so their upgrade would discard state that is newer than the restore.
+    let mut reports = usage.nodes.iter().filter_map(|node| node.report.as_ref());
+    let is_ignored = reports.any(|report| report.version.starts_with("0.8."));
+    secrets
+        .current
+        .get(RESTORE_ID_FILE)
+        .filter(|_| !is_ignored)
+        .cloned()
 }
 
 /// Returns the state of a database's DSN and its files. Without files, the nodes keep those that they have.

@@ -31,7 +31,14 @@ fn only_a_cluster_whose_key_is_deleted_has_a_finalizer() {
         model.delete();
         model.run(10);
         assert!(model.deleted && model.nodes.is_empty());
-        assert_eq!(model.secrets.present.contains(&SecretKind::Storage), kept);
+        for kind in [
+            SecretKind::Storage,
+            SecretKind::Authority,
+            SecretKind::Administrator,
+        ] {
+            assert!(SecretKind::RETAINED.contains(&kind));
+            assert_eq!(model.secrets.present.contains(&kind), kept, "{kind:?}");
+        }
         assert!(model.tick(usize::MAX).actions.is_empty());
     }
 }

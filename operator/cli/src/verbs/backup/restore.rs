@@ -20,7 +20,8 @@ use tim_local::file::{FileError, Readers, read_optional, remove_file, write_atom
 use tim_local::lock::{Holder, LockError, SupervisorLock};
 use tim_local::objects::ObjectStore;
 use tim_local::process::ProcessId;
-use tim_local::view;
+use tim_local::{managed, view};
+use tim_plan::restore::{capacity_variables, further_databases};
 
 /// Restores a backup. If that fails for a new cluster, only a marker stays in `.tim`, unless the databases
 /// may have been committed: the next attempt would not copy the attachments again.
@@ -48,7 +49,8 @@ async fn restore(
     let name = loaded.cluster.name_any();
     let folder = directory.cluster(&name);
     let store = ObjectStore::new(directory.objects());
-    let node = Node::new(terminal, "restore", ("--from", &arguments.place), &arguments.s3)?;
+    let command = || Node::new(terminal, "restore", ("--from", &arguments.place), &arguments.s3);
+    let mut node = command()?;
     let keys = read_keys(arguments, &loaded.cluster, &folder)?;
     let _lock = lock(&folder, &name)?;
     let present = store
@@ -67,22 +69,26 @@ async fn restore(
     let marker = markers::unfinished(&folder);
     let is_repeated = marker.exists();
     let restored: Outcome<Value> = async {
-        let mut node = node;
         let id = markers::identify(&folder).map_err(|error| Failure::unexpected(&error))?;
-        node.command.args(id.map(|id| format!("--id={id}")));
-        node.command.args(is_repeated.then_some(IF_EMPTY));
-        node.command.args(
-            arguments
-                .skip_damaged
-                .iter()
-                .map(|parts| format!("--skip-damaged={parts}")),
-        );
+        let mut flags = Vec::from_iter(id.map(|id| format!("--id={id}")));
+        flags.extend(is_repeated.then(|| IF_EMPTY.to_owned()));
+        let skipped = arguments.skip_damaged.iter();
+        flags.extend(skipped.map(|parts| format!("--skip-damaged={parts}")));
         install(&directory, &keys)?;
         loaded.check_keys(&directory).map_err(source_failure)?;
         let cluster = loaded.cluster.clone();
         loaded.apply(&store, &source).map_err(source_failure)?;
-        node.configure(&directory, &cluster)?;
-        node.run(terminal, global).await
+        loop {
+            node.command.args(&flags);
+            node.configure(&directory, &cluster)?;
+            let (effective, _) =
+                managed::read(&folder, &cluster).map_err(|error| Failure::unexpected(&error))?;
+            node.command.envs(capacity_variables(&effective.spec));
+            match node.run(terminal, global).await {
+                Err(failure) if add_databases(&folder, &cluster, &failure)? => node = command()?,
+                result => break result,
+            }
+        }
     }
     .await;
     match &restored {
@@ -92,6 +98,15 @@ async fn restore(
         _ => remove_file(&marker).map_err(|error| Failure::unexpected(&error))?,
     }
     Box::pin(report(terminal, global, arguments, &name, restored?)).await
+}
+
+/// Returns whether it has added managed databases, because the restore has failed for lack of them.
+fn add_databases(folder: &ClusterDirectory, cluster: &TimCluster, failure: &Failure) -> Outcome<bool> {
+    let report = failure.report();
+    let Some(further) = further_databases(report.cause(), report.observed()) else {
+        return Ok(false);
+    };
+    managed::add_for_restore(folder, cluster, further).map_err(|error| Failure::unexpected(&error))
 }
 
 /// Prints the result. The manifest is null if an earlier attempt had completed the restore.

@@ -9,6 +9,15 @@ use crate::cluster::{data_intact, facts::is_healthy};
 /// How long a retired database is kept. If another one loses its latest commits, this has the earlier rows.
 const RETENTION: SignedDuration = SignedDuration::from_hours(24);
 
+/// Names the objects that an administrator must delete to be rid of a database.
+pub(super) fn parts(facts: &Facts<'_>, database: &Entry) -> String {
+    let object = facts.object(database);
+    if database.template.is_none() && !facts.observed.shared_disk {
+        return format!("{object}, with its volume claim, Service and Secret");
+    }
+    object
+}
+
 /// Returns why a retired database must stay. Anything that is unknown is such a reason.
 pub(super) fn obstacle(facts: &Facts<'_>, database: &Entry) -> Option<String> {
     let observed = facts.observed;
@@ -20,14 +29,9 @@ pub(super) fn obstacle(facts: &Facts<'_>, database: &Entry) -> Option<String> {
         return Some(format!("kept, because database {} uses its Secret", user.name));
     }
     if facts.spec.when_retired == RetainPolicy::Retain {
-        let rest = if database.template.is_none() && !observed.shared_disk {
-            ", with its volume claim, Service and Secret"
-        } else {
-            ""
-        };
         return Some(format!(
-            "holds no data; you can delete {}{rest}",
-            facts.object(database)
+            "holds no data; you can delete {}",
+            parts(facts, database)
         ));
     }
     if observed.now.duration_since(retired) < RETENTION {

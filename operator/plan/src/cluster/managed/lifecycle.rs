@@ -6,7 +6,8 @@
 //!                DSN exists    nodes opened it                unused
 //! ```
 //!
-//! The nodes are given a database exactly while it has a weight, so only then can it gain slots.
+//! The nodes are given a database exactly while it has a weight, so only then can it gain slots. A restore
+//! makes the databases from before it `Replaced`, which only their deletion ends.
 
 use jiff::SignedDuration;
 use tim_crds::{
@@ -16,9 +17,10 @@ use tim_crds::{
 
 use super::{Entry, Facts};
 use crate::{
-    cluster::{balance, layout},
+    cluster::{backup, balance, layout},
     condition::whole_seconds,
     managed::{self, Ledger, Presence, is_active},
+    restore::further_databases,
 };
 
 /// How long an open database waits for the other new ones, so that one plan can fill them all.
@@ -29,6 +31,9 @@ const TRIAL_SPARE: &str = "(next)";
 pub(super) fn next(facts: &Facts<'_>) -> Ledger {
     let mut ledger = facts.inventory.ledger.clone();
     ledger.databases.retain_mut(|database| follow(facts, database));
+    if backup::restored_from(facts.observed).is_some() {
+        ledger.before_restore = None;
+    }
     if facts.template_problem().is_none() {
         ledger.wanted = wanted(facts, &ledger);
         ledger.count = facts.spec.count;
@@ -64,15 +69,18 @@ fn follow(facts: &Facts<'_>, database: &mut Entry) -> bool {
     let is_missing = presence == Presence::Missing;
     let is_published = facts.is_published(database);
     database.created |= matches!(presence, Presence::Ours(_));
-    if facts.is_current(database) && database.state != State::Retired {
+    if facts.is_current(database) && !managed::is_unused(database) {
         database.template = managed::template_kind(cluster).cloned();
         database.dsn_secret_ref = managed::dsn_secret(cluster, &database.name, database.template.is_some());
     }
     match (database.state, database.weight) {
+        (State::Replaced, _) => return !is_missing,
         // The ledger is older than the map, as after a restore of either.
         (_, None) if facts.is_needed(database) => enter(facts, database, State::Draining, Some(0)),
         (_, None) if is_missing && database.created => return false,
-        (State::Provisioning, None) if is_published && !facts.is_new() => database.weight = Some(0),
+        (State::Provisioning, None) if is_published && !facts.is_new() && !facts.is_restoring() => {
+            database.weight = Some(0)
+        }
         // It held nothing, so one with a new number may take its place.
         (State::Provisioning | State::Serving, Some(_))
             if is_missing && facts.usage.is_unused(&database.name) =>
@@ -94,8 +102,20 @@ fn wanted(facts: &Facts<'_>, ledger: &Ledger) -> u32 {
     if count < ledger.count {
         return count;
     }
-    let wanted = ledger.wanted.clamp(count, limit);
+    let wanted = ledger.wanted.max(needed_by_restore(facts)).clamp(count, limit);
     wanted + u32::from(wanted < limit && needs_another(facts, ledger, wanted))
+}
+
+/// Returns the number of databases that a refused restore asks for, or 0.
+fn needed_by_restore(facts: &Facts<'_>) -> u32 {
+    // The revision includes the databases, so only its refusal counts from the present ones.
+    let nodes = facts.observed.nodes.iter();
+    let current = nodes.filter(|node| node.revision == facts.intent.revision);
+    let mut failures = current.filter_map(|node| node.start_failure.as_ref());
+    let further = failures.find_map(|failure| further_databases(failure.cause, &failure.observed));
+    let databases = facts.inventory.ledger.databases.iter();
+    let given = databases.filter(|database| database.weight == Some(1)).count() as u32;
+    further.map_or(0, |further| given.saturating_add(further))
 }
 
 /// Returns whether the balancer would use a spare, if it had one.
@@ -193,8 +213,8 @@ fn promote(facts: &Facts<'_>, ledger: &mut Ledger) {
     let provisioning: Vec<&mut Entry> = provisioning
         .filter(|database| database.state == State::Provisioning)
         .collect();
-    // A new cluster is founded on all of them, so that it starts balanced.
-    if facts.is_new() {
+    // A new cluster is founded on all of them, or restored into them, so that it starts balanced.
+    if facts.is_new() || facts.is_restoring() {
         if provisioning.iter().all(|database| facts.is_published(database)) {
             for database in provisioning {
                 database.weight = Some(1);

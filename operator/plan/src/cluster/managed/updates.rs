@@ -6,7 +6,7 @@ use tim_crds::cluster::DatabaseState;
 use super::{Entry, Facts};
 use crate::{
     cluster::{facts::is_healthy, next_opening, waits::Wait},
-    managed::Presence,
+    managed::{Presence, is_unused},
 };
 
 /// How long an updated database is watched. Its controller may take a while to restart it.
@@ -24,7 +24,7 @@ pub(super) struct Updates {
 pub(super) fn is_outdated(facts: &Facts<'_>, database: &Entry) -> bool {
     let is_outdated =
         matches!(facts.inventory.presence(database), Presence::Ours(found) if found.is_outdated);
-    is_outdated && facts.is_current(database) && database.state != DatabaseState::Retired
+    is_outdated && facts.is_current(database) && !is_unused(database)
 }
 
 fn updated(facts: &Facts<'_>, database: &Entry) -> Option<Timestamp> {

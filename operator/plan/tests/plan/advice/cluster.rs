@@ -460,10 +460,22 @@ fn restores() -> Vec<Case<Site>> {
             "delete the claim",
             |site| {
                 restore(site);
+                site.edit(json!({"replicas": 1, "databases": []}));
+                site.map = ranges(&[(0, "sqlite")]);
                 provide_backups_key(site);
                 site.model.volumes = Some([("chat-0".into(), Default::default())].into());
             },
             |site| site.model.volumes = None,
+        ),
+        case(
+            "TIM-K188",
+            "delete it",
+            |site| {
+                restore(site);
+                provide_backups_key(site);
+                site.fault = |observed| observed.kubernetes.adoption.workload_is_orphaned = true;
+            },
+            Site::end_fault,
         ),
         case(
             "TIM-K147",

@@ -8,7 +8,12 @@ use serde_json::{Value, json};
 use tim_config::NodeConfig;
 use tim_crds::TimCluster;
 use tim_plan::{
-    Action, SecretKind, condition::is_true, intent::Intent, objects::desired, observed::NodePhase, plan,
+    Action, SecretKind,
+    condition::is_true,
+    intent::Intent,
+    objects::desired,
+    observed::{Dsn, NodePhase},
+    plan,
 };
 
 use crate::model::Model;
@@ -162,10 +167,21 @@ fn a_restore_waits_for_its_key_and_is_never_repeated() {
     model.secrets.present.insert(SecretKind::Storage);
     let mut reusing = model.observed();
     reusing.volumes.insert("chat-0".into(), Default::default());
+    assert_eq!(plan(&reusing).problems, []);
+    reusing.databases.insert(
+        "d0".into(),
+        Dsn::Found {
+            scheme: "sqlite".into(),
+        },
+    );
+    reusing.cluster.spec.replicas = 1;
     let refused = plan(&reusing);
-    assert_eq!(
-        (refused.problems[0].cause().code, refused.actions.len()),
-        ("TIM-K148", 0)
+    assert_eq!(refused.problems[0].cause().code, "TIM-K148");
+    assert!(
+        !refused
+            .actions
+            .iter()
+            .any(|action| matches!(action, Action::ApplyWorkload { .. }))
     );
     let with_restore = revision(&model.cluster);
     // The second time replaces the pods that have the init container.

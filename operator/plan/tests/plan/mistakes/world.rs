@@ -431,7 +431,7 @@ impl World {
                 ..Secret::default()
             })
         };
-        for kind in SecretKind::RETAINED {
+        for kind in [SecretKind::Storage, SecretKind::Federation] {
             if !self.secrets.contains_key(&names::secret("chat", kind)) {
                 keys.present.remove(&kind);
             }

@@ -4,19 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
-use tim_catalogue::{Report, kubernetes_databases::TEMPLATE_UNUSABLE, storage::UNREACHABLE};
+use tim_catalogue::{
+    Report,
+    kubernetes_databases::TEMPLATE_UNUSABLE,
+    storage::{BACKUP_NOT_FOUND, RESTORE_DOES_NOT_FIT, UNREACHABLE},
+};
 use tim_crds::{
-    TimCluster, TimClusterStatus,
+    TimCluster, TimClusterSpec, TimClusterStatus,
     cluster::{BalanceState, DatabaseState, ObjectKind},
 };
 use tim_plan::{
     Action, Observed, Plan,
     databases::{DatabaseCause, Usage},
     events,
-    intent::hash,
+    intent::{Intent, hash},
     layout,
     managed::{self, Found, Inventory, Ledger},
-    observed::{Dsn, RepartitionSummary},
+    observed::{Dsn, RepartitionSummary, StartFailure},
     plan,
 };
 
@@ -47,6 +51,12 @@ pub(super) struct Site {
     /// Whether the workload exists.
     pub(super) is_running: bool,
     pub(super) is_founded: bool,
+    /// How many databases the backup of `spec.restore` needs. `None` if it cannot be read.
+    pub(super) backup_needs: Option<usize>,
+    /// Whether the pods wait for their init container.
+    is_restoring: bool,
+    /// The databases with the data from before a restore. Only an administrator may delete them.
+    pub(super) replaced: BTreeSet<String>,
     /// The databases that the nodes are given.
     list: Vec<String>,
     /// When each database last held a slot or took part in a move.
@@ -79,6 +89,9 @@ impl Site {
             are_templates_allowed: true,
             is_running: false,
             is_founded: false,
+            backup_needs: Some(1),
+            is_restoring: false,
+            replaced: BTreeSet::new(),
             list: Vec::new(),
             used: BTreeMap::new(),
             created: BTreeSet::new(),
@@ -102,9 +115,52 @@ impl Site {
     /// Deletes the TimCluster with all that it owns, and applies it again.
     pub(super) fn recreate(&mut self) {
         self.cluster.status = None;
+        self.cluster.spec.restore = None;
+        self.cluster.metadata.uid = Some(hash(&self.world.observed.now.to_string()));
         self.is_running = false;
+        self.is_restoring = false;
         self.list.clear();
         self.world.observed.layout_steps.clear();
+    }
+
+    /// Does the same with `spec.restore`.
+    pub(super) fn restore(&mut self) {
+        self.recreate();
+        let s3 = json!({"bucket": "backups", "credentialsSecretRef": {"name": "s3"}});
+        self.cluster.spec.restore =
+            serde_json::from_value(json!({"backupName": "monday", "s3": s3})).unwrap();
+        self.is_restoring = true;
+    }
+
+    /// Plays the init container. Returns its error, or `None` if it is running or has succeeded.
+    fn run_restore(&mut self, spec: &TimClusterSpec) -> Option<StartFailure> {
+        let Some(needed) = self.backup_needs else {
+            return Some(StartFailure {
+                cause: &BACKUP_NOT_FOUND,
+                observed: "no such backup".into(),
+            });
+        };
+        let ranges = layout::initial(spec);
+        if let Some(further @ 1..) = needed.checked_sub(ranges.len()) {
+            return Some(StartFailure {
+                cause: &RESTORE_DOES_NOT_FIT,
+                observed: format!(
+                    "the backup has about 1Ti of rows, and needs {further} more of the databases"
+                ),
+            });
+        }
+        for range in &ranges {
+            let name = &range.database;
+            assert!(!self.used.contains_key(name), "{name} is not empty");
+        }
+        if ranges.iter().all(|range| self.is_up(&range.database)) {
+            self.replaced.extend(self.holders());
+            let map = Vec::from_iter(ranges.iter().map(|range| (range.from, &*range.database)));
+            self.world.publish(&map);
+            self.is_founded = true;
+            self.is_restoring = false;
+        }
+        None
     }
 
     pub(super) fn pass(&mut self, hours: i64) {
@@ -195,6 +251,20 @@ impl Site {
         if !self.is_running {
             observed.workload = None;
             observed.nodes.clear();
+        }
+        if self.is_running && self.cluster.spec.restore.is_some() {
+            let revision = Intent::of(&observed).revision;
+            for node in &mut observed.nodes {
+                node.revision.clone_from(&revision);
+            }
+        }
+        if self.is_running && self.is_restoring {
+            let failure = self.run_restore(&observed.cluster.spec);
+            for node in &mut observed.nodes {
+                node.report = None;
+                node.ready = false;
+                node.start_failure.clone_from(&failure);
+            }
         }
         let (open, down): (Vec<&String>, Vec<&String>) = self.list.iter().partition(|name| self.is_up(name));
         for report in observed.nodes.iter_mut().flat_map(|node| &mut node.report) {
@@ -290,7 +360,12 @@ impl Site {
                 .balance
                 .iter()
                 .any(|balance| balance.state == BalanceState::Balanced);
-            let is_at_rest = |state| matches!(state, DatabaseState::Serving | DatabaseState::Retired);
+            let is_at_rest = |state| {
+                matches!(
+                    state,
+                    DatabaseState::Serving | DatabaseState::Retired | DatabaseState::Replaced
+                )
+            };
             let are_at_rest = plan.status.databases.iter().all(|entry| is_at_rest(entry.state));
             if is_balanced && are_at_rest && plan.actions.is_empty() && before == Some(plan.status) {
                 return;
@@ -306,7 +381,7 @@ impl Site {
 
     fn start(&mut self, observed: &Observed) {
         self.is_running = true;
-        if !self.is_founded {
+        if !self.is_founded && !self.is_restoring {
             let ranges = layout::initial(&observed.cluster.spec);
             let map: Vec<(u32, &str)> = ranges
                 .iter()
@@ -366,6 +441,10 @@ impl Site {
                 assert!(
                     !self.list.contains(name),
                     "{name} was deleted while the nodes have it"
+                );
+                assert!(
+                    !self.replaced.contains(name),
+                    "{name} had data from before a restore"
                 );
                 self.objects.remove(name).unwrap();
             }
