@@ -135,7 +135,8 @@ fn divide(sizes: &Sizes, members: &[Member<'_>], limit: f64) -> Option<Partition
         let allowance = |member: &Member<'_>| (level * member.weight).min(limit * member.capacity);
         sizes.fill(&Vec::from_iter(members.iter().map(allowance)))
     };
-    let (mut low, mut high) = (0.0, sizes.total());
+    let mut low = 0.0;
+    let mut high = sizes.total();
     let mut best = fill(high)?;
     for _ in 0..BISECTIONS {
         let middle = f64::midpoint(low, high);

@@ -167,8 +167,8 @@ impl SecretKind {
         Self::Administrator,
         Self::Federation,
     ];
-    /// The Secrets that stored data, clients or backends rely on. They have no owner, so that they outlive the
-    /// TimCluster like its data.
+    /// The Secrets that stored data, clients or backends rely on. They have no owner, so that they outlive
+    /// the TimCluster like its data.
     pub const RETAINED: [Self; 4] = [
         Self::Storage,
         Self::Federation,

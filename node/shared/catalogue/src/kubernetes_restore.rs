@@ -1,4 +1,4 @@
-//! Class K: restores into a new TimCluster.
+//! Class K, from 188: restores into a new TimCluster.
 
 use crate::cause::causes;
 

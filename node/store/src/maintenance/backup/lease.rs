@@ -86,7 +86,8 @@ pub struct Restore {
 
 impl Restore {
     /// Prepares a restore for the cluster of `config`, without connecting. Only its own retries may have the
-    /// same `identity`, because they accept its result as theirs. `account_rules` are as for [`Store::with_accounts`].
+    /// same `identity`, because they accept its result as theirs. `account_rules` are as for
+    /// [`Store::with_accounts`].
     ///
     /// # Errors
     /// [`StoreError::BadDsn`].
