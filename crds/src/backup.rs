@@ -191,19 +191,29 @@ pub struct BackupLoss {
     pub damaged_attachments: i64,
     /// Number of database rows that do not decrypt, and of conversations that disagree with their messages.
     pub damaged_rows: i64,
+    /// Number of slots whose database was lost.
+    #[serde(default)]
+    pub lost_slots: i64,
 }
 
+/// A lost slot outweighs any number of single items, so that retention keeps a backup that has the slot.
+const ITEMS_PER_SLOT: i64 = 1 << 40;
+
 impl BackupLoss {
-    /// Returns the number of lost and damaged items.
+    /// Returns a measure of the lost and damaged items, by which backups can be compared.
     pub fn total(self) -> i64 {
         self.lost_attachments
             .saturating_add(self.damaged_attachments)
             .saturating_add(self.damaged_rows)
+            .saturating_add(self.lost_slots.saturating_mul(ITEMS_PER_SLOT))
     }
 }
 
 impl std::fmt::Display for BackupLoss {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.lost_slots > 0 {
+            write!(formatter, "slots of lost databases: {}, ", self.lost_slots)?;
+        }
         write!(
             formatter,
             "lost attachments: {}, damaged attachments: {}, damaged rows: {}",

@@ -20,7 +20,7 @@ use tim_store::{Limits, Store, StoreConfig, migration};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// A restore that makes no progress for this long is taken over.
-const LEASE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const LEASE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long telemetry may take to send what is queued, and databases to close.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -33,6 +33,7 @@ mod reachability;
 mod reason;
 mod rebalance;
 mod recorded_settings;
+mod refill;
 mod reload;
 mod repair_commands;
 mod repartition;

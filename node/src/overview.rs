@@ -17,6 +17,7 @@ use tim_node_admin::overview::{
     PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview, SlowRequestOverview,
     SlowWaitOverview, Traffic,
 };
+use tim_node_admin::refill::{RefillProgress, RefillRequest};
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
 use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindStatus, SlowRequest};
@@ -152,6 +153,7 @@ pub(crate) struct Collector {
     node: Arc<Layers>,
     overview: Cache<ClusterOverview>,
     traffic: Cache<Traffic>,
+    refills: Arc<crate::refill::Refills>,
 }
 
 /// Locked while collecting, so that concurrent requests share the result.
@@ -175,6 +177,7 @@ impl Collector {
             node,
             overview: Mutex::default(),
             traffic: Mutex::default(),
+            refills: Arc::default(),
         }
     }
 }
@@ -195,6 +198,14 @@ impl OverviewSource for Collector {
                 cause: status.cause.map(|cause| Diagnosis::new(cause.code, cause.detail)),
             })
         })
+    }
+
+    fn refill(&self, request: RefillRequest) -> BoxFuture<'_, Result<RefillProgress, Report>> {
+        Box::pin(self.refills.start(&self.node, request))
+    }
+
+    fn refill_progress(&self) -> RefillProgress {
+        self.refills.progress()
     }
 
     fn overview(&self) -> BoxFuture<'_, ClusterOverview> {

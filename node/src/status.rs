@@ -202,7 +202,14 @@ fn databases(node: &Layers) -> Vec<Database> {
         .map(|name| {
             let place = tim_node_runtime::health::Component::Database(name.as_str().to_owned());
             let words = place.to_string();
-            let cause = shown.iter().find(|cause| cause.place == words).cloned();
+            let mut cause = shown.iter().find(|cause| cause.place == words).cloned();
+            let loss = node.databases.store().loss_of(&name).map(|error| error.report());
+            // Requests may still fail with the error of its previous server.
+            if let (Some(cause), Some(loss)) = (&mut cause, &loss) {
+                loss.cause().code.clone_into(&mut cause.code);
+                cause.message = loss.to_string();
+                loss.observed().clone_into(&mut cause.observed);
+            }
             let problem = reports.iter().find(|(where_, ..)| *where_ == place);
             let answers = problem.is_none_or(|(_, effect, _)| *effect == Effect::Told);
             let opened = node.databases.store().database(&name).ok();
@@ -213,6 +220,7 @@ fn databases(node: &Layers) -> Vec<Database> {
                     .as_ref()
                     .map_or_else(String::new, |database| database.engine().system_name().to_owned()),
                 reachable: is_open(&name) && answers,
+                lost: loss.is_some(),
                 cause,
                 ranges_from: map.ranges_of(&name).map(|range| range.from.0).collect(),
                 size_bytes: figures.size_bytes,

@@ -129,4 +129,6 @@ pub enum DatabaseState {
     Retired,
     /// A restore has taken its place. It keeps its data until you delete it.
     Replaced,
+    /// It should hold data, but is empty until `tim refill`.
+    Lost,
 }

@@ -13,6 +13,7 @@ mod limits;
 mod operations;
 pub mod overview;
 mod problem;
+pub mod refill;
 pub mod server_api;
 mod socket;
 pub mod tasks;

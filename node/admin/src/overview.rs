@@ -1,5 +1,6 @@
 //! The body of `GET /api/v1/cluster`. `console/types.d.ts` declares the same types for the page.
 
+use crate::refill::{RefillProgress, RefillRequest};
 use futures::future::BoxFuture;
 use serde::Serialize;
 use tim_catalogue::Report;
@@ -11,6 +12,10 @@ pub trait OverviewSource: std::fmt::Debug + Send + Sync {
     fn traffic(&self) -> BoxFuture<'_, Traffic>;
     /// Returns the progress of session rebalancing, after requesting a run if `start` is set.
     fn rebalance(&self, start: bool) -> BoxFuture<'_, Result<RebalanceOverview, Report>>;
+    /// Starts to refill a lost database, unless this node is doing that.
+    fn refill(&self, request: RefillRequest) -> BoxFuture<'_, Result<RefillProgress, Report>>;
+    /// Returns this node's running or last refill.
+    fn refill_progress(&self) -> RefillProgress;
 }
 
 /// The acknowledged messages of the last hour.

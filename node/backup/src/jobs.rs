@@ -114,6 +114,31 @@ impl Jobs {
             .clone_from(config);
     }
 
+    /// Opens the configured place, a backup in it by its name, or another place by its absolute path or URL.
+    ///
+    /// # Errors
+    /// No place is configured, or `from` is malformed.
+    pub fn locate(&self, from: Option<&str>) -> Result<Place, Report> {
+        let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let located = match from {
+            Some(place) if place.starts_with('/') || place.contains("://") => {
+                config.at(place).map_err(|error| error.to_string())
+            }
+            _ if !config.is_enabled() => Err("the cluster has no place for backups".to_owned()),
+            Some(name) => config
+                .named(name)
+                .ok_or_else(|| "the name of the backup is invalid".to_owned()),
+            None => Ok(config),
+        };
+        Place::open(&located.map_err(|observed| Report::new(&storage::REFILL_NO_BACKUP, observed))?)
+    }
+
+    /// Returns the cluster that is backed up.
+    #[must_use]
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
     /// The operator waits for a call and repeats it, so only the tasks that a call starts retry persistently.
     fn place(&self, name: &str, retries: Retries) -> Result<Place, Report> {
         let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();

@@ -1,5 +1,6 @@
 //! Finds the data that the cluster had already lost when it was backed up.
 
+use crate::damage::Skip;
 use crate::place::Place;
 use crate::segments::Reader;
 use std::collections::BTreeMap;
@@ -25,6 +26,19 @@ pub fn check_whole(place: &Place, manifest: &Manifest) -> Result<(), Report> {
         )),
         _ => Ok(()),
     }
+}
+
+/// Fails if a restore would leave the slots of a lost database empty without the administrator's consent.
+pub(crate) fn check_all_slots(place: &Place, manifest: &Manifest, skip: Skip) -> Result<(), Report> {
+    let lost_slots = manifest.loss.unwrap_or_default().lost_slots;
+    if lost_slots == 0 || skip == Skip::All {
+        return Ok(());
+    }
+    let observed =
+        format!("{place} lacks {lost_slots} slots, because it was taken while a database was lost");
+    Err(Report::new(&storage::RESTORE_SKIP_REFUSED, observed).with_remedy(
+        "restore an earlier backup, or leave those slots empty with --skip-damaged=all (spec.restore.skipDamaged: All)",
+    ))
 }
 
 /// Counts and logs what is lost or damaged.

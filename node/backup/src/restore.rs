@@ -67,11 +67,12 @@ pub async fn restore(target: &Target, place: &Place) -> Result<Option<Manifest>,
 impl Target {
     #[crate::boxed]
     async fn restore(&self, place: &Place) -> Result<Option<Manifest>, Report> {
-        let Some(mut lease) = self.await_lease().await? else {
+        let Some(lease) = self.await_lease().await? else {
             return Ok(None);
         };
         let backup = Opened::open(place, Some(self.databases.store())).await?;
         let settings = self.settings(place, &backup.manifest)?;
+        crate::loss::check_all_slots(place, &backup.manifest, self.skip)?;
         let files = self.cluster.attachment_store()?;
         tracing::info!(%place, bytes = backup.manifest.bytes, "checking the backup");
         let contents = backup.contents(self.skip != Skip::Nothing).await?;
@@ -92,15 +93,8 @@ impl Target {
             None if self.skip == Skip::Nothing => backup.verify().await?,
             None => format_1 = self.find_gaps(&backup).await?,
         }
-        let writer = loop {
-            if let Some(writer) = self.databases.claim(lease, &map, &settings).await? {
-                break writer;
-            }
-            sleep(POLL_INTERVAL).await;
-            match self.await_lease().await? {
-                Some(seen) => lease = seen,
-                None => return Ok(None),
-            }
+        let Some(writer) = self.claim(lease, &map, &settings).await? else {
+            return Ok(None);
         };
         let copy = async {
             let skipped = if let Some(contents) = &contents {
@@ -217,8 +211,27 @@ impl Target {
         writer.verify(rows, interval).await.map_err(unfinished)
     }
 
+    /// Takes the lease. Returns `None` if another process has restored the databases meanwhile.
+    pub(crate) async fn claim<'a>(
+        &'a self,
+        mut lease: Lease,
+        map: &'a PartitionMap,
+        settings: &'a Settings,
+    ) -> Result<Option<Writer<'a>>, Report> {
+        loop {
+            if let Some(writer) = self.databases.claim(lease, map, settings).await? {
+                return Ok(Some(writer));
+            }
+            sleep(POLL_INTERVAL).await;
+            match self.await_lease().await? {
+                Some(seen) => lease = seen,
+                None => return Ok(None),
+            }
+        }
+    }
+
     /// Returns the lease once it is free or has expired, or `None` once the databases are restored.
-    async fn await_lease(&self) -> Result<Option<Lease>, Report> {
+    pub(crate) async fn await_lease(&self) -> Result<Option<Lease>, Report> {
         let mut seen: Option<(Lease, Instant)> = None;
         loop {
             let Some(lease) = self.databases.inspect().await? else {
@@ -244,7 +257,7 @@ impl Target {
     }
 
     /// Checks that the cluster is configured for this backup, and selects its account rule.
-    fn settings(&self, place: &Place, manifest: &Manifest) -> Result<Settings, Report> {
+    pub(crate) fn settings(&self, place: &Place, manifest: &Manifest) -> Result<Settings, Report> {
         let refused = |reason: &str, remedy: &str| Err(incompatible(place, reason).with_remedy(remedy));
         let store = self.databases.store();
         // A backup without a record has the first rule.
@@ -284,6 +297,8 @@ impl Target {
         }
         Ok(Settings {
             point_ms: manifest.point_unix_ms,
+            layout: manifest.layout.clone(),
+            lost_slots: manifest.loss.unwrap_or_default().lost_slots,
             level: FeatureLevel::clamped(manifest.feature_level),
             oldest_key: manifest.keys.first().map_or(1, |key| key.generation),
             newest_key: manifest.newest_key().generation,
@@ -306,7 +321,7 @@ fn log_start(manifest: &Manifest) {
 
 /// Reads the backup from its start, and writes what is missing.
 #[crate::boxed]
-async fn copy_format_1(
+pub(crate) async fn copy_format_1(
     backup: &Opened<'_>,
     gaps: Option<&Gaps>,
     writer: &Writer<'_>,

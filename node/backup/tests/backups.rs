@@ -399,6 +399,7 @@ async fn lost_and_damaged_data_is_counted_and_also_found_in_a_backup_of_format_1
     let place = place(&directory);
     let manifest = source.back_up(&store, &place).await.unwrap();
     let loss = Loss {
+        lost_slots: 0,
         lost_attachments: 1,
         damaged_attachments: 2,
         damaged_rows: 1,

@@ -66,6 +66,7 @@ fn backup(status: Status) -> api::Backup {
                 n_lost_attachments: loss.lost_attachments,
                 n_damaged_attachments: loss.damaged_attachments,
                 n_damaged_rows: loss.damaged_rows,
+                n_lost_slots: loss.lost_slots,
             }),
             size_bytes: manifest.bytes,
             write_pause_ms: manifest.write_pause_ms,

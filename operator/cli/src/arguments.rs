@@ -34,7 +34,7 @@ pub use repartition::{
     RepartitionStatusArguments, Selection, SplitArguments, StartOptions, ThrottleArguments,
 };
 pub use reports::{ListReportsArguments, ReportsAction, ReportsArguments, ResolveReportArguments};
-pub use rewind::{AcknowledgeArguments, SwitchoverArguments};
+pub use rewind::{AcknowledgeArguments, RefillArguments, SwitchoverArguments};
 pub use tenants::{
     InferArguments, TenantEraseArguments, TenantExportArguments, TenantsAction, TenantsArguments,
 };

@@ -201,6 +201,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
             verbs::recover::run(terminal, target.as_ref(), global.timeout, &recover).await
         }
         Verb::Acknowledge(it) => verbs::acknowledge::run(terminal, global, plugin, &it).await,
+        Verb::Refill(it) => verbs::refill::run(terminal, global, &it).await,
         Verb::Switchover(it) => verbs::switchover::run(terminal, global, plugin, &it).await,
         Verb::Repair(it) => verbs::repair::run(terminal, global, plugin, &it).await,
         Verb::DeclareRestore(it) => verbs::repair::declare_restore(terminal, global, &it).await,

@@ -20,6 +20,7 @@ pub mod logs;
 pub mod man;
 pub mod rebalance;
 pub mod recover;
+pub mod refill;
 pub mod repair;
 pub mod repartition;
 pub mod replace;

@@ -380,6 +380,7 @@ fn complete(observed: &Observed, reported: &Backup, status: &mut TimBackupStatus
         lost_attachments: number(loss.n_lost_attachments),
         damaged_attachments: number(loss.n_damaged_attachments),
         damaged_rows: number(loss.n_damaged_rows),
+        lost_slots: number(loss.n_lost_slots),
     });
     // The phase stays Completed, because retention deletes failed backups. A wait for the condition Complete
     // does not end.

@@ -12,6 +12,7 @@ mod disruption;
 mod facts;
 mod federation;
 mod layout;
+mod lost;
 mod managed;
 mod problems;
 mod replacement;

@@ -125,6 +125,7 @@ fn of_databases(before: &TimClusterStatus, after: &TimClusterStatus) -> Vec<Even
             DatabaseState::Provisioning => format!("provisioning database {name}"),
             DatabaseState::Serving => format!("the nodes have opened database {name}"),
             DatabaseState::Draining => format!("moving the data of {name} to the other databases"),
+            DatabaseState::Lost => format!("database {name} is lost: {}", database.message),
             DatabaseState::Retired => format!("database {name} is retired: {}", database.message),
             DatabaseState::Replaced => format!("database {name} is replaced: {}", database.message),
         };

@@ -1,14 +1,17 @@
-//! The cluster overview, which the web console displays, and session rebalancing.
+//! The cluster overview, which the web console displays, session rebalancing, and refills.
 
 use super::OrProblem;
-use crate::access::{AdminState, Caller, Concerned, Operate, Read};
+use super::body::Body;
+use crate::access::{Admin, AdminState, Caller, Concerned, Operate, Read};
 use crate::overview::{ClusterOverview, OverviewSource, RebalanceOverview, Traffic};
 use crate::problem::Problem;
+use crate::refill::{RefillProgress, RefillRequest};
 use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use tim_catalogue::node::STARTING;
+use tim_catalogue::storage::BACKUP_STORE;
 
 /// Returns the cluster's nodes, slot map and latest repartition.
 ///
@@ -59,6 +62,45 @@ pub(super) async fn rebalance(
 ) -> Result<Json<RebalanceOverview>, Problem> {
     let progress = caller.change("rebalance", Concerned::default(), forward(state, true));
     Ok(Json(progress.await?))
+}
+
+/// Returns this node's running or last refill.
+#[utoipa::path(get, path = "/api/v1/cluster/refill", tag = "cluster", operation_id = "getRefill",
+    responses((status = 200, description = "The refill.", body = RefillProgress), OrProblem))]
+pub(super) async fn refill_progress(
+    caller: Caller<Read>,
+    State(state): State<AdminState>,
+) -> Result<Json<RefillProgress>, Problem> {
+    let work = async { Ok(source(&state)?.refill_progress()) };
+    Ok(Json(caller.read("get_refill", work).await?))
+}
+
+/// Starts to refill a lost database from a backup, or accepts its loss.
+///
+/// The other databases keep serving, and one that is not lost is never written. The request is safe to
+/// repeat, and then continues an interrupted refill. A node runs one refill at a time.
+#[utoipa::path(post, path = "/api/v1/cluster/refill", tag = "cluster", operation_id = "refill",
+    request_body = RefillRequest,
+    responses((status = 200, description = "The refill.", body = RefillProgress), OrProblem))]
+pub(super) async fn refill(
+    caller: Caller<Admin>,
+    State(state): State<AdminState>,
+    Body(request): Body<RefillRequest>,
+) -> Result<Json<RefillProgress>, Problem> {
+    let work = async move {
+        if request.accept_loss && request.from.is_some() {
+            return Err(Problem::field("from", "must be absent with acceptLoss"));
+        }
+        let progress = source(&state)?.refill(request).await;
+        progress.map_err(|report| {
+            if *report.cause() == BACKUP_STORE {
+                Problem::of(StatusCode::SERVICE_UNAVAILABLE, report)
+            } else {
+                Problem::of(StatusCode::CONFLICT, report)
+            }
+        })
+    };
+    Ok(Json(caller.change("refill", Concerned::default(), work).await?))
 }
 
 async fn forward(state: AdminState, start: bool) -> Result<RebalanceOverview, Problem> {

@@ -159,6 +159,8 @@ routes! {
     cluster::traffic:                   Read,    NoTenants, NoBots;
     cluster::rebalance_progress:        Read,    NoTenants, NoBots;
     cluster::rebalance:                 Operate, NoTenants, NoBots;
+    cluster::refill_progress:           Read,    NoTenants, NoBots;
+    cluster::refill:                    Admin,   NoTenants, NoBots;
     rewinds::accounts:                  Read,    NoTenants, NoBots;
     rewinds::acknowledge:               Admin,   NoTenants, NoBots;
     rewinds::switchover:                Operate, NoTenants, NoBots;

@@ -43,6 +43,10 @@ pub struct Manifest {
     pub data_center: Vec<String>,
     /// The cluster's ID in its network.
     pub federation_id: Option<String>,
+    /// The slots that were read from each database, as the first of each range and the first after it. Empty
+    /// before version 0.9.0.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub layout: std::collections::BTreeMap<String, Vec<(u32, u32)>>,
     /// The number of rows.
     pub rows: u64,
     /// The number of attachment files.
@@ -123,10 +127,16 @@ pub struct Loss {
     pub damaged_attachments: u64,
     /// Rows that do not decrypt. The backup has them as they were.
     pub damaged_rows: u64,
+    /// Slots whose database was lost. The backup has none of their rows.
+    #[serde(default)]
+    pub lost_slots: u64,
 }
 
 impl std::fmt::Display for Loss {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.lost_slots > 0 {
+            write!(formatter, "slots of lost databases: {}, ", self.lost_slots)?;
+        }
         write!(
             formatter,
             "lost attachments: {}, damaged attachments: {}, damaged rows: {}",

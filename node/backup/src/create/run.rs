@@ -99,6 +99,11 @@ impl<'a> Run<'a> {
                 .map(|record| String::from_utf8_lossy(record).into_owned())
                 .collect(),
             federation_id: self.cluster.federation_id.clone(),
+            layout: settings.layout.clone(),
+            loss: Some(Loss {
+                lost_slots: settings.lost_slots,
+                ..Loss::default()
+            }),
             ..Manifest::default()
         };
     }
@@ -203,6 +208,7 @@ impl<'a> Run<'a> {
         let damaged_rows: u64 = catalogue.chunks.values().map(|chunk| chunk.damaged_rows).sum();
         let loss = Loss {
             damaged_rows: damaged_rows + damaged_conversations,
+            lost_slots: self.described.loss.unwrap_or_default().lost_slots,
             ..totals.findings.0
         };
         let attachments_missing = totals.deleted.len() as u64 + loss.lost_attachments;

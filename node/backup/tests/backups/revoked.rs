@@ -96,6 +96,7 @@ async fn lost_or_damaged_file_of_a_revoked_message_is_no_loss() {
 
     let before = place(&source.directory.path().join("before"));
     let loss = Loss {
+        lost_slots: 0,
         lost_attachments: 1,
         damaged_attachments: 1,
         damaged_rows: 0,

@@ -109,6 +109,7 @@ impl Databases {
             .send_if_modified(|opened| opened.remove(name));
         let database = self.store.database(name);
         self.store.remove(name);
+        self.store.note_loss(name, None);
         self.health.retain(|database| database != name);
         self.set_leaving(name, false);
         self.observe_dsn(name, None);

@@ -253,6 +253,9 @@ impl Manager {
             Ok(false) => return Ok(None),
             Err(error) => Err(error),
         };
+        self.databases
+            .store()
+            .note_loss(&self.name, checked.as_ref().err());
         let Err(error) = checked else {
             return Ok(Some(opened));
         };
@@ -322,6 +325,7 @@ impl Manager {
             }
             match attempt {
                 Ok(Some(opened)) => {
+                    self.databases.store().note_loss(&self.name, None);
                     self.databases.store().insert(opened.database.clone());
                     return opened;
                 }
@@ -348,11 +352,10 @@ impl Manager {
             self.save_dsn(&current, &mut saved).await;
             self.databases.resize_pool(&current.database);
             let requested = self.databases.need_probe.notified();
-            if self
-                .probe(&current.database)
-                .await
-                .is_err_and(|error| is_refusal(&error))
+            if let Err(error) = self.probe(&current.database).await
+                && is_refusal(&error)
             {
+                self.databases.store().note_loss(&self.name, Some(&error));
                 close_later(current.database);
                 return self.handle(current.dsn, None).ok();
             }
@@ -427,6 +430,14 @@ impl Manager {
         ) {
             self.databases.set_leaving(&self.name, false);
         }
+        // The previous server is gone, and the new one is empty.
+        let is_gone = self
+            .databases
+            .health
+            .refuses_reads(&self.name, crate::clock::now());
+        self.databases
+            .store()
+            .note_loss(&self.name, checked.as_ref().err().filter(|_| is_gone));
         self.databases.observe_dsn(
             &self.name,
             checked.as_ref().err().map(StoreError::report).or(unreadable),

@@ -6,6 +6,7 @@
 
 pub(super) mod expected;
 mod missing;
+mod refill;
 mod repair;
 
 use super::Databases;

@@ -387,7 +387,7 @@ causes! {
         name: "backup_lacks_data",
         reason: "BackupLacksData",
         what: "The backup lacks data that the cluster had already lost.",
-        why: "Files were missing from the attachment store, files or rows did not decrypt, or conversations disagreed with their messages. The log of the backup names the first ones.",
+        why: "A database was lost, files were missing from the attachment store, files or rows did not decrypt, or conversations disagreed with their messages. The log of the backup names the first ones.",
         meaning: "The backup is kept and restores everything else. An earlier backup may still have the data.",
         remedy: "keep the earlier backups; put back what the log names, or give rows up with tim repair; then back up again",
         severity: Stays,
@@ -437,9 +437,9 @@ causes! {
         name: "database_empty",
         reason: "DatabaseEmpty",
         what: "A database that should hold data is empty or only partly loaded.",
-        why: "Its DSN is wrong, its server has lost its volume, or a dump is still being loaded.",
+        why: "Its DSN is wrong, its server has lost its volume, or a dump or a refill is unfinished.",
         meaning: "The node does not use or modify it. It opens the database once the data is complete.",
-        remedy: "check the DSN, or restore the database; if it was restored to a time before it held a range, declare the restore",
+        remedy: "correct the DSN, or wait for the dump; if the data is lost, run tim refill CLUSTER DATABASE",
         severity: Stays,
     }
 
@@ -650,6 +650,26 @@ causes! {
         why: "The repair was a dry run, or the rows are not messages, or their key is unknown.",
         meaning: "Requests that need these rows fail, and backups lack them. The repair's log names the first ones.",
         remedy: "copy the rows from a restored backup, or give them up with tim repair; add --all for rows that are not messages or have an unknown key",
+        severity: Stays,
+    }
+
+    REFILL_REFUSED = "TIM-S228" {
+        name: "refill_refused",
+        reason: "RefillRefused",
+        what: "The database cannot be refilled now.",
+        why: "It is not empty, is unreachable or is still used by a node, or this node is refilling another one.",
+        meaning: "Nothing was changed.",
+        remedy: "give the database an empty, reachable server, and wait until tim status shows it as lost",
+        severity: Stays,
+    }
+
+    REFILL_NO_BACKUP = "TIM-S229" {
+        name: "refill_no_backup",
+        reason: "RefillNoBackup",
+        what: "No backup can refill the database.",
+        why: "The place has no whole backup of this cluster with the database's slots, or no place is configured.",
+        meaning: "Nothing was changed. The other databases keep serving.",
+        remedy: "name a backup with --from, or give up the data with --accept-loss",
         severity: Stays,
     }
 }

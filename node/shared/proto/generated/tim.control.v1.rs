@@ -974,6 +974,8 @@ pub struct BackupLoss {
     pub n_damaged_attachments: u64,
     #[prost(uint64, tag = "3")]
     pub n_damaged_rows: u64,
+    #[prost(uint64, tag = "4")]
+    pub n_lost_slots: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupReply {

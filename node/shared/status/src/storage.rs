@@ -38,6 +38,8 @@ pub struct Database {
     pub name: String,
     pub kind: String,
     pub reachable: bool,
+    /// Whether it should hold data, but is empty. The control API shows that as the cause `TIM-S173`.
+    pub lost: bool,
     pub cause: Option<Cause>,
     pub ranges_from: Vec<u32>,
     /// Queried once a minute; null if the database did not report it.

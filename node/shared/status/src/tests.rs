@@ -60,6 +60,7 @@ fn every_field_reaches_the_control_api_unless_only_the_page_has_it() {
         "/connections",
         "/databases/0/cause/blocksReadiness",
         "/databases/0/cause/place",
+        "/databases/0/lost",
         "/drain/phase",
         "/federation/rootKey",
         "/federation/signingKey",

@@ -17,7 +17,7 @@ mod snapshot;
 mod view;
 mod witness;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
@@ -41,7 +41,7 @@ pub use load::Stream;
 pub use progress::Checked;
 pub use restore::Writer;
 pub use snapshot::{Snapshot, snapshot};
-pub use view::{ChunkId, Listing, View};
+pub use view::{ChunkId, Listing, Origin, View, origin};
 pub use witness::Witness;
 
 /// Starts the HKDF info of a backup's key. That of a row starts with its table's name, so the two never
@@ -74,6 +74,10 @@ pub struct Settings {
     pub data_center: Vec<Vec<u8>>,
     /// The time of the snapshot, in Unix milliseconds.
     pub point_ms: i64,
+    /// The slots of each database in the snapshot, as the first of each range and the first after it.
+    pub layout: BTreeMap<String, Vec<(u32, u32)>>,
+    /// The number of slots that the snapshot lacks, because their database was lost.
+    pub lost_slots: u64,
 }
 
 impl Batch {

@@ -63,6 +63,7 @@ pub use reserve::{Reserve, release_leftover_reserve};
 pub(crate) use rewind::abort_repartitions_in;
 pub use rewind::{
     FenceRepair, abort_repartitions, clean_leftover, current_fences, is_discarded, leftovers, repair_fence,
+    retained_fences,
 };
 pub use vacuum::{needs_vacuum, reclaim_space, shrink_files};
 pub use verified::accept_target;

@@ -74,6 +74,8 @@ pub(crate) struct Shared {
     pub(crate) find_mentions: OnceLock<FindMentions>,
     pub(crate) observer: OnceLock<Arc<dyn ConnectionObserver>>,
     pub(crate) protections: OnceLock<Protections>,
+    /// See [`Store::loss_of`].
+    losses: RwLock<BTreeMap<DatabaseName, StoreError>>,
 }
 
 /// Takes the numbers of the recorded settings. Returns those to record instead, or a list of those that the
@@ -206,6 +208,7 @@ impl Store {
             find_mentions: OnceLock::new(),
             observer: OnceLock::new(),
             protections: OnceLock::new(),
+            losses: RwLock::default(),
         };
         Self {
             shared: Arc::new(shared),
@@ -292,15 +295,38 @@ impl Store {
     /// Returns a database by its name.
     ///
     /// # Errors
-    /// [`StoreError::UnknownDatabase`] if none of that name was added.
+    /// [`StoreError::UnknownDatabase`] if none of that name was added, or the [loss](Self::loss_of) of one
+    /// that was removed.
     pub fn database(&self, name: &DatabaseName) -> Result<Database, StoreError> {
         self.databases
             .read()
             .ok()
             .and_then(|databases| databases.get(name).cloned())
-            .ok_or_else(|| StoreError::UnknownDatabase {
-                database: name.clone(),
+            .ok_or_else(|| {
+                self.loss_of(name).unwrap_or_else(|| StoreError::UnknownDatabase {
+                    database: name.clone(),
+                })
             })
+    }
+
+    /// Records why a database is unusable, or that it is not. It is *lost* if that is [`StoreError::Empty`].
+    pub fn note_loss(&self, name: &DatabaseName, error: Option<&StoreError>) {
+        if let Ok(mut losses) = self.shared.losses.write() {
+            match error {
+                Some(error @ StoreError::Empty { .. }) => losses.insert(name.clone(), error.clone()),
+                _ => losses.remove(name),
+            };
+        }
+    }
+
+    /// Returns the error of a lost database.
+    #[must_use]
+    pub fn loss_of(&self, name: &DatabaseName) -> Option<StoreError> {
+        self.shared.losses.read().ok()?.get(name).cloned()
+    }
+
+    pub(crate) fn has_losses(&self) -> bool {
+        self.shared.losses.read().is_ok_and(|losses| !losses.is_empty())
     }
 
     /// Returns the names of all databases, sorted.

@@ -63,6 +63,8 @@ pub const SCHEMA_VERSION: i64 = steps::STEPS.len() as i64;
 
 /// Starts the value of `tim_binding.cluster` during a restore. No cluster ID contains a slash.
 pub(crate) const RESTORE_MARKER: &str = "/restore/";
+/// The same during a refill. Nodes of 0.8.0 take it for a restore.
+pub(crate) const REFILL_MARKER: &str = "/restore/refill/";
 
 /// Key of the advisory lock that one migrating process holds on PostgreSQL: "TIMMIGR8".
 const MIGRATION_LOCK: i64 = 0x5449_4d4d_4947_5238;

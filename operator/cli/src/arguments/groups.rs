@@ -31,6 +31,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         &[
             "backup",
             "restore",
+            "refill",
             "recover",
             "replace",
             "repair",

@@ -1,7 +1,8 @@
-//! The arguments of `tim acknowledge` and `tim switchover`.
+//! The arguments of `tim acknowledge`, `tim refill` and `tim switchover`.
 
 use crate::quantity::parse_duration;
 use clap::Args;
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// `tim acknowledge`.
@@ -19,6 +20,35 @@ pub struct AcknowledgeArguments {
     /// Show the rewind without acknowledging it
     #[arg(long)]
     pub dry_run: bool,
+}
+
+/// `tim refill`.
+#[derive(Debug, Clone, Args)]
+pub struct RefillArguments {
+    /// Cluster name
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: String,
+    /// Name of the lost database, such as d0
+    #[arg(value_name = "DATABASE")]
+    pub database: String,
+    /// A backup's name, a directory or s3://BUCKET/PREFIX (default: the cluster's backups)
+    #[arg(long, value_name = "PLACE")]
+    pub from: Option<String>,
+    /// Use no backup, and give the ranges back empty
+    #[arg(long, conflicts_with = "from")]
+    pub accept_loss: bool,
+    /// Skip the confirmation prompt of --accept-loss
+    #[arg(long)]
+    pub yes: bool,
+    /// Show the backup that would be used, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// File containing a token with the admin role (default: the cluster's generated token)
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+    /// CA certificates to trust for the admin listener (default: the cluster's own)
+    #[arg(long, value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
 }
 
 /// `tim switchover`.

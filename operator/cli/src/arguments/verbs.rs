@@ -13,7 +13,7 @@ use super::repartition::{
     DatabaseArguments, DivideArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
 };
 use super::reports::ReportsArguments;
-use super::rewind::{AcknowledgeArguments, SwitchoverArguments};
+use super::rewind::{AcknowledgeArguments, RefillArguments, SwitchoverArguments};
 use super::tenants::TenantsArguments;
 use clap::{Args, Subcommand, ValueEnum};
 use std::net::Ipv4Addr;
@@ -138,6 +138,14 @@ Examples
   kubectl tim recover chat -n chat     recover a cluster on Kubernetes
 Clients stay connected. The partition map and a running repartition are kept.")]
     Recover(RecoverArguments),
+    /// Refill a lost database from a backup, while the others keep serving
+    #[command(before_help = "\
+Examples
+  tim refill chat d1 --from backups      use the newest whole backup in that directory
+  kubectl tim refill chat db-2 -n chat   use the newest whole backup of spec.backup
+  tim refill chat d1 --accept-loss       give its ranges back empty
+A database that is not lost is never written. Run the command again to continue an interrupted refill.")]
+    Refill(RefillArguments),
     /// Accept the loss after a database has gone back in time
     #[command(before_help = "\
 Examples

@@ -160,8 +160,8 @@ pub struct PartitionRow {
     pub database: String,
     /// Database engine.
     pub kind: String,
-    /// `ok`, `slow`, `unreachable`, `missing` (no database holds some of its slots) or `repairing` (after a
-    /// rewind).
+    /// `ok`, `slow`, `unreachable`, `lost` (its database is empty), `missing` (no database holds some of its
+    /// slots) or `repairing` (after a rewind).
     pub state: String,
     /// Size of the whole database in bytes, measured within the last minute; null if unknown.
     pub size_bytes: Option<u64>,
@@ -412,7 +412,9 @@ fn partitions(observation: &Observation) -> Vec<PartitionRow> {
             to: end.saturating_sub(1),
             database: range.database.clone(),
             kind: observation.kind_of(&range.database),
-            state: if observation.is_unreachable(&range.database) {
+            state: if observation.is_lost(&range.database) {
+                "lost"
+            } else if observation.is_unreachable(&range.database) {
                 "unreachable"
             } else if observation.is_missing(range.from) {
                 "missing"

@@ -131,6 +131,12 @@ impl Observation {
         views.peek().is_some() && views.all(|known| !known.reachable)
     }
 
+    /// Returns whether the database is unreachable because it is empty.
+    pub fn is_lost(&self, database: &str) -> bool {
+        let mut causes = self.told_of(database).filter_map(|known| known.cause.as_ref());
+        self.is_unreachable(database) && causes.any(|cause| cause.code == storage::DATABASE_EMPTY.code)
+    }
+
     /// Returns whether a node reports slow commits to the database.
     pub fn is_slow(&self, database: &str) -> bool {
         let named = format!("database {database} ");
@@ -472,6 +478,11 @@ fn databases(observed: &Observation) -> Option<Assessment> {
             Verdict::Degraded,
             "Messages for its slots are rejected as busy and stay queued at their senders; others are unaffected.",
         )
+    };
+    let meaning = if observed.is_lost(down[0]) {
+        "Its data is lost unless the DSN is wrong. Requests for its slots fail until tim refill has run."
+    } else {
+        meaning
     };
     let code = told.map_or_else(
         || storage::UNREACHABLE.code.to_owned(),

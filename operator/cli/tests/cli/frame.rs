@@ -74,6 +74,7 @@ const CALLS: [&[&str]; 66] = [
     &["recover", "chat", "--dry-run"],
     &["acknowledge", "chat", "--dry-run"],
     &["switchover", "chat", "d0"],
+    &["refill", "chat", "d0"],
     &["repair", "--help"],
     &["declare-restore", "--help"],
     &["rotate", "--help"],

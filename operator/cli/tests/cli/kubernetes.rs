@@ -20,6 +20,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("accounts import accounts.jsonl", ADMIN),
     ("reports list", ADMIN),
     ("rooms list", ADMIN),
+    ("refill chat d0", ADMIN),
     ("rooms erase-deleted", ADMIN),
     ("bots create helper", ADMIN),
     ("bulk-import accounts.jsonl", ADMIN),

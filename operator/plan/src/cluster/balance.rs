@@ -219,6 +219,9 @@ fn suspension(observed: &Observed, intent: &Intent) -> Option<String> {
     if intent.paused {
         return Some("waiting until the cluster is no longer paused".into());
     }
+    if let Some(reason) = super::lost::obstacle(observed) {
+        return Some(reason);
+    }
     // Lost rows distort the shares, and an administrator may still want to recover that database.
     if data_intact::condition(observed).is_some_and(|condition| condition.status == "False") {
         return Some("waiting until the rewind in the condition DataIntact is acknowledged".into());

@@ -21,7 +21,7 @@ use tim_crds::{
 };
 
 use super::{
-    balance, facts, layout,
+    balance, facts, layout, lost,
     problems::{self, Area, Problem},
     waits::Wait,
 };
@@ -89,10 +89,11 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
                 ));
             }
         }
-        outcome.status.push(Entry {
+        let entry = Entry {
             message,
             ..database.clone()
-        });
+        };
+        outcome.status.push(lost::shown(observed, entry));
         let stored = facts.inventory.stored.as_ref();
         let stored = stored.and_then(|stored| stored.get(&database.name));
         if stored == Some(database) && next.get(&database.name) == Some(database) {
@@ -180,6 +181,10 @@ impl Outcome {
             };
         }
         let mut outcome = layout::plan(observed, intent);
+        if let (Some(balance), Some(reason)) = (&mut outcome.balance, lost::obstacle(observed)) {
+            balance.state = BalanceState::Halted;
+            balance.message = reason;
+        }
         if let (Some(balance), Some(reason)) = (&mut outcome.balance, &self.pending)
             && matches!(balance.state, BalanceState::Balanced | BalanceState::Uneven)
         {
@@ -283,7 +288,7 @@ impl Facts<'_> {
                     &DATABASE_MISSING,
                     format!("{object} is missing, and may have held data"),
                 )
-                .with_remedy("put the file back, or restore a backup with tim restore"),
+                .with_remedy("put the file back, or run tim refill CLUSTER DATABASE"),
             ),
             Presence::Missing => Some(Report::new(
                 &DATABASE_MISSING,
@@ -350,6 +355,8 @@ impl Facts<'_> {
                 }
                 _ => String::new(),
             },
+            // Only the status has this state.
+            DatabaseState::Lost => String::new(),
             DatabaseState::Draining => "waiting until its data has moved; see status.balance".to_owned(),
             DatabaseState::Retired => {
                 deletion::obstacle(self, database).unwrap_or_else(|| "being deleted".to_owned())

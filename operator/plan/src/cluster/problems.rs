@@ -95,6 +95,7 @@ pub(super) fn find(observed: &Observed, intent: &Intent) -> Vec<Problem> {
     secrets(observed, intent, &mut problems);
     problems.extend(unencrypted(observed, intent));
     databases(observed, &mut problems);
+    problems.extend(super::lost::problems(observed));
     listener_certificates(observed, &mut problems);
     names_taken(observed, intent, &mut problems);
     let faults = observed

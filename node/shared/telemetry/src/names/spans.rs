@@ -160,6 +160,12 @@ spans! {
         attributes: [ERROR_TYPE],
     }
 
+    BACKUP_REFILL = "tim.refill" {
+        kind: "INTERNAL",
+        description: "one attempt at refilling a lost database; root span",
+        attributes: [ERROR_TYPE],
+    }
+
     RECONCILE = "tim.reconcile TimCluster" {
         kind: "INTERNAL",
         description: "one reconciliation by the operator; root span",

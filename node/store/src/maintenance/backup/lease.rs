@@ -21,7 +21,7 @@ use crate::sql::fence::Access;
 use crate::sql::param::params;
 use crate::sql::store::{Database, Store, StoreConfig};
 use crate::sql::transaction::{Transaction, summary};
-use crate::system::migration::{self, RESTORE_MARKER};
+use crate::system::migration::{self, REFILL_MARKER, RESTORE_MARKER};
 
 const TABLE: &str = "tim_copy";
 /// Selects the lease. No repartition can have this name.
@@ -98,10 +98,48 @@ impl Restore {
         limits: Limits,
         identity: &str,
     ) -> Result<Self, StoreError> {
+        Self::marked(RESTORE_MARKER, config, account_rules, dsns, limits, identity)
+    }
+
+    /// Prepares to refill one lost database of a running cluster. A refill and a restore never continue each
+    /// other.
+    ///
+    /// # Errors
+    /// [`StoreError::BadDsn`].
+    pub fn refill(
+        config: StoreConfig,
+        account_rules: &[Vec<u8>],
+        dsn: (DatabaseName, String),
+        limits: Limits,
+    ) -> Result<Self, StoreError> {
+        Self::marked(
+            REFILL_MARKER,
+            config,
+            account_rules,
+            vec![dsn],
+            limits,
+            REFILL_MARKER,
+        )
+    }
+
+    /// Whether it refills one database, beside others that keep serving.
+    #[must_use]
+    pub fn is_refill(&self) -> bool {
+        self.store.shared.cluster.starts_with(REFILL_MARKER)
+    }
+
+    fn marked(
+        marker: &str,
+        config: StoreConfig,
+        account_rules: &[Vec<u8>],
+        dsns: Vec<(DatabaseName, String)>,
+        limits: Limits,
+        identity: &str,
+    ) -> Result<Self, StoreError> {
         let hash = digest(&SHA256, config.cluster.as_bytes());
         let digits = hex::encode(&hash.as_ref()[..8]);
         let marked = StoreConfig {
-            cluster: format!("{RESTORE_MARKER}{digits}"),
+            cluster: format!("{marker}{digits}"),
             keys: config.keys,
         };
         let store = Store::with_accounts(marked, Announce::default(), account_rules);
@@ -220,6 +258,9 @@ impl Restore {
                 Content::Restorable(row.map_or(Lease::NEW, |(lease, _)| lease))
             }
             Some((_, identity)) if owner == self.cluster && identity == self.identity => Content::Restored,
+            _ if owner.starts_with(REFILL_MARKER) => {
+                Content::Occupied("holds an unfinished refill".to_owned())
+            }
             _ if owner.starts_with(RESTORE_MARKER) => {
                 Content::Occupied("is being restored for another cluster".to_owned())
             }

@@ -8,7 +8,7 @@ use tim_core::feature::upgrade::StoredLevel;
 use tim_core::id::Slot;
 use tim_core::map::PartitionMap;
 use tim_core::placement::SLOT_COUNT;
-use tim_core::rewind::Timeline;
+use tim_core::rewind::{RESTORED, Repair, Server, Timeline};
 
 use super::Settings;
 use super::capacity::Capacity;
@@ -274,14 +274,29 @@ impl Writer<'_> {
                 .await?;
         }
         let (_, server) = transaction.timeline("").await?;
-        transaction
-            .write_timeline(&Timeline::restored(
-                server,
-                self.rewind_epoch,
-                self.settings.point_ms,
-            ))
-            .await?;
+        let point_ms = self.settings.point_ms;
+        let timeline = if self.restore.is_refill() {
+            rewound_to(point_ms)
+        } else if self.settings.lost_slots > 0 {
+            rewound_to(0)
+        } else {
+            Timeline::restored(server, self.rewind_epoch, point_ms)
+        };
+        transaction.write_timeline(&timeline).await?;
         self.restore.mark_verified(transaction).await
+    }
+}
+
+/// Returns the row of a database that does not show the same moment as the others. The nodes declare its
+/// rewind, and repair the conversations that have changed since `point_ms`.
+fn rewound_to(point_ms: i64) -> Timeline {
+    let server = Server {
+        id: RESTORED.to_owned(),
+        is_synchronous: false,
+    };
+    Timeline {
+        marked_ms: point_ms,
+        ..Timeline::new(server, Repair::default())
     }
 }
 

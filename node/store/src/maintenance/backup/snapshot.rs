@@ -19,10 +19,11 @@ use crate::maintenance::repartition;
 use crate::sql::connection::Isolation;
 use crate::sql::dsn::Engine;
 use crate::sql::error::{Retry, StoreError};
-use crate::sql::fence::{Access, Fence};
+use crate::sql::fence::{Access, Fence, FenceState};
 use crate::sql::rows::SlotRange;
 use crate::sql::store::{Database, Store};
 use crate::sql::transaction::{Backoff, Transaction, summary};
+use crate::system::migration::Content;
 use crate::system::table_checks::{self, Tables};
 use crate::system::{level, migration};
 
@@ -36,6 +37,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 const SINGLE_LIMIT: Duration = Duration::from_secs(30);
 /// A server ends a snapshot that is idle for this long, as when the node has died.
 const IDLE_LIMIT: Duration = Duration::from_secs(600);
+
+/// From this level, a snapshot may lack the slots of lost databases. An older release would take its backup
+/// for a whole one.
+const WITHOUT_LOST_DATABASES: FeatureLevel = FeatureLevel(8);
 
 /// Why an attempt failed.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +59,7 @@ enum Failure {
 struct Source {
     database: Database,
     ranges: Vec<SlotRange>,
+    fences: Vec<Fence>,
     /// The tables to read. An older schema lacks some.
     tables: Vec<&'static str>,
 }
@@ -68,7 +74,8 @@ pub struct Snapshot {
     pub views: Vec<View>,
 }
 
-/// Takes a snapshot, on connections of its own. A database that serves no range may be unreachable.
+/// Takes a snapshot, on connections of its own. A database that serves no range may be unreachable. The
+/// slots of lost databases are left out, and [counted](Settings::lost_slots).
 ///
 /// # Errors
 /// A database stayed unusable, or writes could not be paused. Nothing was changed.
@@ -76,12 +83,14 @@ pub struct Snapshot {
 pub async fn snapshot(store: &Store) -> Result<(Snapshot, Settings), Report> {
     let mut databases = Vec::new();
     for name in store.databases() {
-        databases.extend(store.database(&name).as_ref().map(Database::with_own_connections));
+        if store.loss_of(&name).is_none() {
+            databases.extend(store.database(&name).as_ref().map(Database::with_own_connections));
+        }
     }
     let mut write_pause = Duration::ZERO;
     let mut reason = String::new();
     for limit in PAUSE_LIMITS_MS {
-        match attempt(&databases, Duration::from_millis(limit), &mut write_pause).await {
+        match attempt(store, &databases, Duration::from_millis(limit), &mut write_pause).await {
             Ok(snapshot) => {
                 let settings = snapshot.settings().await?;
                 return Ok((snapshot, settings));
@@ -106,20 +115,12 @@ fn needs_administrator(error: &StoreError) -> bool {
 
 #[tim_macros::boxed]
 async fn attempt(
+    store: &Store,
     databases: &[Database],
     limit: Duration,
     write_pause: &mut Duration,
 ) -> Result<Snapshot, Failure> {
-    let mut sources = Vec::new();
-    let mut unusable = None;
-    for found in join_all(databases.iter().map(Source::find)).await {
-        match found {
-            Ok(source) if source.ranges.is_empty() => {}
-            Ok(source) => sources.push(source),
-            Err(error) => unusable = unusable.or(Some(error)),
-        }
-    }
-    check_coverage(&sources).map_err(|failure| unusable.map_or(failure, Failure::Store))?;
+    let sources = find_sources(store, databases).await?;
     let paused = &sources[..sources.len() - 1];
     try_join_all(paused.iter().map(Source::connect)).await?;
     let mut locks = Vec::new();
@@ -168,16 +169,61 @@ async fn attempt(
     })
 }
 
-/// Fails unless exactly one database serves each slot. None does between the two commits of a cutover.
-fn check_coverage(sources: &[Source]) -> Result<(), Failure> {
+/// Returns the databases that serve a range. There is at least one.
+#[tim_macros::boxed]
+async fn find_sources(store: &Store, databases: &[Database]) -> Result<Vec<Source>, Failure> {
+    let mut sources = Vec::new();
+    let mut unusable = None;
+    let mut has_losses = store.has_losses();
+    let found = join_all(databases.iter().map(Source::find)).await;
+    for (database, found) in databases.iter().zip(found) {
+        match found {
+            Ok(source) => sources.push(source),
+            Err(_) if is_empty(database).await => has_losses = true,
+            Err(error) => unusable = unusable.or(Some(error)),
+        }
+    }
+    let may_lack_slots = has_losses
+        && unusable.is_none()
+        && store.features().level() >= WITHOUT_LOST_DATABASES
+        && !is_between_commits(&sources);
+    sources.retain(|source| !source.ranges.is_empty());
+    check_coverage(&sources, may_lack_slots && !sources.is_empty())
+        .map_err(|failure| unusable.map_or(failure, Failure::Store))?;
+    Ok(sources)
+}
+
+async fn is_empty(database: &Database) -> bool {
+    matches!(
+        migration::content(database).await,
+        Ok(Content::Empty) | Err(StoreError::Empty { .. })
+    )
+}
+
+/// Returns whether a source has given up a range that its target does not serve yet.
+fn is_between_commits(sources: &[Source]) -> bool {
+    let fences = || sources.iter().flat_map(|source| &source.fences);
+    let mut incoming = fences().filter(|fence| fence.state == FenceState::Incoming);
+    incoming.any(|target| {
+        fences().any(|source| {
+            matches!(source.state, FenceState::Moved(_))
+                && source.epoch == target.epoch
+                && source.covers(target.from)
+        })
+    })
+}
+
+/// Fails unless exactly one database serves each slot, or at most one if it `may_lack_slots`. None does
+/// between the two commits of a cutover.
+fn check_coverage(sources: &[Source], may_lack_slots: bool) -> Result<(), Failure> {
     let mut ranges = Vec::from_iter(sources.iter().flat_map(|source| &source.ranges));
     ranges.sort_by_key(|range| range.from);
     let end = ranges.iter().try_fold(Slot(0), |next, range| match range.from {
-        from if from == next => Ok(range.until),
         from if from < next => Err(Failure::Moved),
+        from if from == next || may_lack_slots => Ok(range.until),
         _ => Err(Failure::Unserved(next)),
     })?;
-    if end != Slot(SLOT_COUNT) {
+    if end != Slot(SLOT_COUNT) && !may_lack_slots {
         return Err(Failure::Unserved(end));
     }
     Ok(())
@@ -186,13 +232,14 @@ fn check_coverage(sources: &[Source]) -> Result<(), Failure> {
 impl Source {
     async fn find(database: &Database) -> Result<Self, StoreError> {
         level::refresh(database).await?;
-        let ranges = served(&database.fences().await?);
+        let fences = database.fences().await?;
         let mut tables = table_checks::backed_up();
         let found = Tables::of(database, &tables).await?;
         found.check_unfiltered()?;
         tables.retain(|name| found.has(name));
         Ok(Self {
-            ranges,
+            ranges: served(&fences),
+            fences,
             tables,
             database: database.clone(),
         })
@@ -312,7 +359,15 @@ impl Snapshot {
             protections: [].into(),
             data_center: Vec::new(),
             point_ms: self.point.as_millis() as i64,
+            layout: [].into(),
+            lost_slots: SLOT_COUNT.into(),
         };
+        for view in &self.views {
+            let ranges = Vec::from_iter(view.ranges.iter().map(|range| (range.from.0, range.until.0)));
+            let slots: u32 = ranges.iter().map(|(from, until)| until - from).sum();
+            settings.lost_slots -= u64::from(slots);
+            settings.layout.insert(view.database().name().to_string(), ranges);
+        }
         let all = SlotRange {
             from: Slot(0),
             until: Slot(SLOT_COUNT),

@@ -74,6 +74,25 @@ fn position(kind: u8, number: u32, rest: &[u8]) -> Vec<u8> {
     [&[kind][..], &number.to_be_bytes(), rest].concat()
 }
 
+/// What the position of a chunk shows of its rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin<'a> {
+    /// They are in key order, and begin in this slot or a later one.
+    Slot(u32),
+    /// They have any slots of the database with this name.
+    Database(&'a str),
+}
+
+/// Returns `None` for a position that this version does not write.
+#[must_use]
+pub fn origin(position: &[u8]) -> Option<Origin<'_>> {
+    match position.split_first_chunk::<5>()? {
+        (&[BY_KEY, slot @ ..], _) => Some(Origin::Slot(u32::from_be_bytes(slot))),
+        (&[BY_PAGE, ..], name) => std::str::from_utf8(name).ok().map(Origin::Database),
+        _ => None,
+    }
+}
+
 fn memory_of(row: &[Cell]) -> u64 {
     let bytes: usize = row.iter().map(|cell| cell.as_bytes().len()).sum();
     (bytes + size_of_val(row)) as u64

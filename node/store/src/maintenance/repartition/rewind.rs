@@ -48,6 +48,23 @@ pub async fn current_fences(database: &Database) -> Result<Vec<Fence>, StoreErro
         .await
 }
 
+/// Returns the `moved` fences whose rows are whole, so that the database can take their ranges back.
+#[tim_macros::boxed]
+pub async fn retained_fences(database: &Database) -> Result<Vec<Fence>, StoreError> {
+    database
+        .transact(Access::Read, async |transaction| {
+            let text = "SELECT retained_epoch FROM tim_timeline WHERE id = 1";
+            let epoch: Option<u64> = transaction
+                .first(summary("SELECT", TABLE), text, Vec::new())
+                .await?;
+            let mut fences = transaction.all_fences().await?;
+            fences
+                .retain(|fence| matches!(fence.state, FenceState::Moved(_)) && Some(fence.epoch.0) == epoch);
+            Ok(fences)
+        })
+        .await
+}
+
 /// Applies a repair to the fence `seen`. Returns whether it did.
 pub async fn repair_fence(
     database: &Database,

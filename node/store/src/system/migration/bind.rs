@@ -4,7 +4,7 @@
 use tim_core::feature::upgrade::StoredLevel;
 
 use super::level_column::{self, observe_level};
-use super::{RESTORE_MARKER, SCHEMA_VERSION};
+use super::{REFILL_MARKER, RESTORE_MARKER, SCHEMA_VERSION, empty};
 use crate::sql::error::StoreError;
 use crate::sql::param::params;
 use crate::sql::transaction::{Transaction, summary};
@@ -33,6 +33,12 @@ pub(crate) fn adopt_binding(
     let database = transaction.database.name().clone();
     let cluster = &transaction.database.inner.shared.cluster;
     if bound_to != *cluster {
+        if bound_to.starts_with(REFILL_MARKER) {
+            return Err(empty(
+                &transaction.database,
+                "is lost, and its refill is running or was interrupted",
+            ));
+        }
         if bound_to.starts_with(RESTORE_MARKER) {
             return Err(StoreError::RestoreUnfinished { database });
         }

@@ -1,0 +1,137 @@
+//! `tim refill`: has a node refill a lost database, and waits for the result.
+
+use crate::admin_api::{Call, Endpoint};
+use crate::arguments::{AdminOptions, Global, RefillArguments};
+use crate::exit::Exit;
+use crate::failure::{Failure, Outcome};
+use crate::quantity::count;
+use crate::question::confirm;
+use crate::target::means_kubernetes;
+use crate::terminal::{Terminal, sanitize};
+use hyper::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tim_catalogue::{Report, command_line};
+use tokio::time::Instant;
+
+const PATH: &str = "/cluster/refill";
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Progress {
+    state: String,
+    database: String,
+    slots: u64,
+    backup: Option<String>,
+    point_unix_millis: Option<i64>,
+    failure: Option<Problem>,
+}
+
+#[derive(Deserialize)]
+struct Problem {
+    code: String,
+    detail: String,
+    remedy: String,
+}
+
+impl Progress {
+    fn describe(&self) -> String {
+        let slots = count(self.slots);
+        let point =
+            jiff::Timestamp::from_millisecond(self.point_unix_millis.unwrap_or(0)).unwrap_or_default();
+        match &self.backup {
+            Some(backup) => format!("{slots} slots as of {point}, from {}", sanitize(backup)),
+            None if self.slots == 0 => "no slots, because other databases have its data".to_owned(),
+            None => format!("{slots} empty slots"),
+        }
+    }
+}
+
+/// Runs the subcommand.
+///
+/// # Errors
+/// The node refuses or fails, the user did not confirm, or the wait timed out.
+pub async fn run(terminal: &Terminal, global: &Global, arguments: &RefillArguments) -> Outcome {
+    let RefillArguments {
+        cluster, database, ..
+    } = arguments;
+    let admin = AdminOptions {
+        url: None,
+        token_file: arguments.token_file.clone(),
+        ca_file: arguments.ca_file.clone(),
+        cluster: Some(cluster.clone()),
+    };
+    let endpoint = Endpoint::open(global, &admin).await?;
+    let from = arguments.from.as_deref().map(|from| place(global, from));
+    let mut request =
+        json!({"database": database, "from": from, "acceptLoss": arguments.accept_loss, "dryRun": true});
+    let plan = post(terminal, &endpoint, &request).await?;
+    if plan.state == "notLost" {
+        terminal.result(format!("{cluster}: {database} is not lost; nothing was changed"));
+        return Ok(Exit::Done);
+    }
+    let summary = format!("{cluster}: {database} gets {}", plan.describe());
+    if arguments.dry_run {
+        terminal.result(format!("{summary} (dry run: nothing was changed)"));
+        return Ok(Exit::Done);
+    }
+    terminal.message(summary);
+    if arguments.accept_loss {
+        terminal
+            .message("Its accounts and conversations are given up, and no backup can refill it afterwards.");
+        confirm(terminal, cluster, arguments.yes)?;
+    }
+    request["dryRun"] = false.into();
+    wait(terminal, global, &endpoint, &request).await?;
+    terminal.result(format!("{cluster}: {database} is refilled"));
+    terminal.message(format!(
+        "The nodes now repair the rewind, which tim status shows. Then run tim acknowledge {cluster}."
+    ));
+    Ok(Exit::Done)
+}
+
+/// The nodes of a local cluster have another working directory.
+fn place(global: &Global, from: &str) -> String {
+    match std::fs::canonicalize(from) {
+        Ok(path) if !means_kubernetes(global, global.is_plugin) => path.to_string_lossy().into_owned(),
+        _ => from.to_owned(),
+    }
+}
+
+async fn post(terminal: &Terminal, endpoint: &Endpoint, request: &Value) -> Outcome<Progress> {
+    let body = request.to_string();
+    let call = Call {
+        method: Method::POST,
+        body: body.as_bytes(),
+        ..Call::get(PATH)
+    };
+    endpoint.waiting(terminal, &call).await
+}
+
+async fn wait(terminal: &Terminal, global: &Global, endpoint: &Endpoint, request: &Value) -> Outcome<()> {
+    let started = Instant::now();
+    let mut progress = post(terminal, endpoint, request).await?;
+    while progress.state == "running" {
+        if global.timeout.is_some_and(|limit| started.elapsed() >= limit) {
+            return Err(
+                Failure::new(&command_line::WAIT_RAN_OUT, "the refill is still running")
+                    .remedy("run the command again to wait for it")
+                    .exit(Exit::TimedOut),
+            );
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        progress = endpoint.waiting(terminal, &Call::get(PATH)).await?;
+        // The node has restarted, or another one has responded.
+        if request["database"] != progress.database.as_str() {
+            progress = post(terminal, endpoint, request).await?;
+        }
+    }
+    progress.failure.map_or(Ok(()), |problem| {
+        let cause = tim_catalogue::find(&problem.code).unwrap_or(&command_line::UNEXPECTED);
+        Err(Failure::from_report(
+            Report::new(cause, problem.detail).with_remedy(problem.remedy),
+        ))
+    })
+}
