@@ -181,6 +181,16 @@ impl NodeControl for Control {
         Ok(rewind_reply(outcome.err()))
     }
 
+    async fn take_over(
+        &self,
+        _: Request<api::TakeOverRequest>,
+    ) -> Result<Response<api::TakeOverReply>, Status> {
+        let report = self.0.service.take_over().await.err();
+        Ok(Response::new(api::TakeOverReply {
+            cause: report.as_ref().map(cause),
+        }))
+    }
+
     async fn start_backup(
         &self,
         request: Request<api::BackupRequest>,

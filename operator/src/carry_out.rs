@@ -37,6 +37,7 @@ pub(crate) async fn action(
             let secrets = &seen.snapshot.secrets;
             secrets.append_storage_keys(context, cluster, *generation).await
         }
+        Action::RecordHeldData => seen.snapshot.secrets.record_held_data(context, cluster).await,
         Action::RenewAuthority => seen.snapshot.secrets.renew_authority(context, cluster).await,
         Action::IssueCertificates { nodes, operator } => {
             seen.snapshot

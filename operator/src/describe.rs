@@ -34,6 +34,10 @@ pub(crate) fn cluster_action(cluster: &str, action: &Action) -> Description {
             "AppendStorageKeys",
             format!("adding storage keys up to generation {generation}"),
         ),
+        Action::RecordHeldData => (
+            "RecordHeldData",
+            "recording beside the storage key that the cluster holds data".to_owned(),
+        ),
         Action::RenewAuthority => ("RenewAuthority", "renewing the cluster's CA".to_owned()),
         Action::IssueCertificates { nodes, operator } => {
             let mut holders = nodes.clone();

@@ -25,7 +25,7 @@ use tim_plan::trust::{
     append_storage_keys, certificate_file, count_storage_keys, inspect, key_file, new_administrator_token,
     new_federation_key, new_key_ring, new_storage_key,
 };
-use tim_plan::{common_metadata, data_centers, federation, names, provided_key};
+use tim_plan::{common_metadata, data_centers, federation, held_data, names, provided_key};
 use zeroize::Zeroizing;
 
 /// The Secrets of one cluster, as they were last read.
@@ -39,6 +39,7 @@ pub(crate) struct ClusterSecrets {
     data_center_problem: Option<Report>,
     provided_key_problem: Option<Report>,
     storage_keys: Option<KeyRing>,
+    pub(crate) has_held_data: Option<bool>,
     federation_id: Option<String>,
 }
 
@@ -84,11 +85,15 @@ impl ClusterSecrets {
             }
         }
         let mut provided_key_problem = None;
+        let is_recorded = |secret: &Secret| held_data::is_recorded(cluster, &secret.metadata);
+        let mut has_held_data = found.get(&SecretKind::Storage).map(is_recorded);
         if let Some(reference) = &cluster.spec.storage_key_secret_ref {
-            // Without an entry in `found`, no action can write, own or delete a storage key.
+            // Without an entry in `found`, no action can change, own or delete a storage key.
             found.remove(&SecretKind::Storage);
             foreign.remove(&SecretKind::Storage);
-            let read = read_key(&api, reference).await?;
+            let secret = read_secret(&api, reference).await?;
+            has_held_data = secret.as_ref().map(is_recorded);
+            let read = key_of(reference, secret.as_ref());
             provided_key_problem = read.as_ref().err().cloned();
             storage_key = read.ok();
         }
@@ -109,6 +114,7 @@ impl ClusterSecrets {
             found,
             foreign,
             provided_key_problem,
+            has_held_data,
             federation_id,
         })
     }
@@ -157,6 +163,7 @@ impl ClusterSecrets {
             data_center_problem: self.data_center_problem.clone(),
             provided_key_problem: self.provided_key_problem.clone(),
             storage_keys: self.storage_keys,
+            has_held_data: self.has_held_data,
             federation_id: self.federation_id.clone(),
         }
     }
@@ -285,6 +292,25 @@ impl ClusterSecrets {
         written
             .map(drop)
             .map_err(Failure::api(format!("write Secret {name}")))
+    }
+
+    /// Annotates the storage key's Secret, and changes nothing else of it.
+    pub(crate) async fn record_held_data(
+        &self,
+        context: &Context,
+        cluster: &TimCluster,
+    ) -> Result<(), Failure> {
+        let name = provided_key::location(cluster).name;
+        let annotations = BTreeMap::from([held_data::annotation(cluster)]);
+        let patch = serde_json::json!({"metadata": {"annotations": annotations}});
+        context.api_writes.add(1, &[]);
+        let api = self.api(context);
+        let written = api
+            .patch(&name, &PatchParams::default(), &Patch::Merge(patch))
+            .await;
+        written
+            .map(drop)
+            .map_err(Failure::api(format!("annotate Secret {name}")))
     }
 
     /// Generates a new CA. The old certificate stays in the bundle.
@@ -445,9 +471,16 @@ async fn read_key(
     api: &Api<Secret>,
     reference: &StorageKeySecret,
 ) -> Result<Result<Zeroizing<Vec<u8>>, Report>, Failure> {
+    Ok(key_of(reference, read_secret(api, reference).await?.as_ref()))
+}
+
+async fn read_secret(api: &Api<Secret>, reference: &StorageKeySecret) -> Result<Option<Secret>, Failure> {
     let secret = api.get_opt(&reference.name).await;
-    let secret = secret.map_err(Failure::api(format!("read Secret {}", reference.name)))?;
-    Ok(provided_key::read(reference, secret.as_ref()).map(|key| Zeroizing::new(key.to_vec())))
+    secret.map_err(Failure::api(format!("read Secret {}", reference.name)))
+}
+
+fn key_of(reference: &StorageKeySecret, secret: Option<&Secret>) -> Result<Zeroizing<Vec<u8>>, Report> {
+    provided_key::read(reference, secret).map(|key| Zeroizing::new(key.to_vec()))
 }
 
 /// Reads the Secret of `spec.dataCenter.secretRef`.

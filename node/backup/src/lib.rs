@@ -12,6 +12,7 @@ mod contents;
 mod create;
 mod damage;
 mod fit;
+mod foreign_store;
 mod jobs;
 mod list;
 mod loss;

@@ -1,5 +1,6 @@
 //! A directory, or a prefix in a bucket.
 
+use crate::foreign_store::ForeignStore;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{GetResult, ObjectStore, ObjectStoreExt as _};
@@ -19,6 +20,8 @@ pub(crate) struct Objects {
     pub(crate) directory: Option<PathBuf>,
     /// The absolute path, or `s3://BUCKET/PREFIX`.
     pub(crate) shown: String,
+    /// Present if this is an attachment store that must not be written.
+    pub(crate) foreign: Option<Arc<ForeignStore>>,
     /// The code under which failures are reported.
     cause: &'static Cause,
 }
@@ -60,6 +63,7 @@ impl Objects {
                 prefix,
                 directory: None,
                 shown,
+                foreign: None,
                 cause,
             });
         }
@@ -70,6 +74,7 @@ impl Objects {
             prefix: Path::from_absolute_path(&resolved).map_err(|error| failed(&error))?,
             shown: resolved.display().to_string(),
             directory: Some(resolved),
+            foreign: None,
             cause,
         })
     }

@@ -97,6 +97,7 @@ impl Target {
             return Ok(None);
         };
         let copy = async {
+            let files = self.claim_store(&writer, files, &backup.manifest).await?;
             let skipped = if let Some(contents) = &contents {
                 self.copy(contents, checked, &writer, files.as_ref()).await?
             } else {
@@ -106,6 +107,9 @@ impl Target {
                     .await?;
                 *skipped
             };
+            if let Some(missing @ 1..) = files.as_ref().map(Objects::report_left_out) {
+                writer.mark_as_copy(missing).await?;
+            }
             writer.commit().await.map_err(unfinished).map(|()| skipped)
         };
         let copied = tokio::select! {
@@ -130,6 +134,24 @@ impl Target {
             return Ok(self.map.clone());
         }
         self.capacities.fit(&measure(backup, contents).await?, &self.map)
+    }
+
+    /// Gives the new cluster its identity, which then takes the attachment store if that is empty.
+    #[crate::boxed]
+    async fn claim_store(
+        &self,
+        writer: &Writer<'_>,
+        files: Option<Objects>,
+        manifest: &Manifest,
+    ) -> Result<Option<Objects>, Report> {
+        let identity = writer.mark_as_copy(0).await?;
+        match files {
+            Some(files) => files
+                .claimed(&self.cluster.id, identity, manifest)
+                .await
+                .map(Some),
+            None => Ok(None),
+        }
     }
 
     /// Checks a backup of format 1, and returns its damage, if there is any.
@@ -376,7 +398,8 @@ fn unfinished(report: Report) -> Report {
     Report::new(&storage::RESTORE_FAILED, observed).with_remedy(remedy)
 }
 
-/// Begins to write a file. Files never change, so it returns `None` if one has the same name and size.
+/// Begins to write a file. Files never change, so it returns `None` if one has the same name and size,
+/// and also if the file is left out of another cluster's store.
 pub(crate) async fn create_file(
     files: &Objects,
     id: MessageKey,
@@ -390,6 +413,9 @@ pub(crate) async fn create_file(
     };
     if existing.is_some_and(|existing| existing.size == size) {
         return Ok(None);
+    }
+    if let Some(foreign) = &files.foreign {
+        return foreign.leave_out(files).map(|()| None);
     }
     let file = BufWriter::with_capacity(Arc::clone(&files.store), path, PART_BYTES);
     Ok(Some(file.with_max_concurrency(1)))

@@ -11,6 +11,8 @@ pub fn list() -> Vec<Task> {
             .runs(|runtime| runtime.sessions.repair(&runtime.health)),
         Task::periodic("partition map", "Rereads the databases' fences")
             .runs(|runtime| databases::follow(&runtime.databases, &runtime.engine)),
+        Task::periodic("cluster identity", "Reads whether the cluster is a copy")
+            .runs(|runtime| databases::follow_identity(&runtime.databases)),
         Task::driver("journals", "Reads each database's journal")
             .runs(|runtime| Arc::clone(&runtime.journal).run()),
         // The node starts these.

@@ -11,6 +11,7 @@ mod foreign;
 mod health;
 mod imported;
 mod listing;
+mod ownership;
 mod permits;
 mod records;
 mod replicate;
@@ -27,7 +28,7 @@ pub(crate) use foreign::ENCRYPTED;
 pub(crate) use imported::ImportedFile;
 pub(crate) use records::{attachment_id, parse_id};
 
-use crate::error::{AttachmentError, Error};
+use crate::error::Error;
 use crate::limits::ceiling::Ceiling;
 use permits::Permits;
 use std::sync::Arc;
@@ -47,6 +48,7 @@ use tokio::sync::{Notify, OnceCell};
 pub struct Attachments {
     runtime: Arc<Runtime>,
     blobs: OnceCell<Blobs>,
+    access: ownership::Cached,
     uploads: Permits,
     downloads: Permits,
     pub(crate) ceiling: Arc<Ceiling>,
@@ -67,6 +69,7 @@ impl Attachments {
         let config = &runtime.config.attachments;
         Self {
             blobs: OnceCell::new(),
+            access: ownership::Cached::default(),
             uploads: Permits::new("attachments.uploads_max", config.uploads_max),
             downloads: Permits::new("attachments.downloads_max", config.downloads_max),
             ceiling: Ceiling::new(Pool::Attachments, config.total_bytes_max),
@@ -90,13 +93,6 @@ impl Attachments {
         self.blobs
             .get_or_try_init(|| async { Blobs::open(self.config()) })
             .await
-    }
-
-    async fn blobs(&self) -> Result<&Blobs, Error> {
-        if !self.config().is_enabled() {
-            return Err(AttachmentError::Disabled.into());
-        }
-        self.open().await.map_err(|error| self.store_failed(&error))
     }
 
     /// Logs the details, which name hosts and paths, and returns an error for the client.

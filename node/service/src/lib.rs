@@ -51,6 +51,7 @@ mod send;
 mod send_hook;
 mod service;
 pub mod streamed;
+mod takeover;
 pub mod tasks;
 pub mod tenants;
 pub mod tim;

@@ -157,6 +157,15 @@ impl Outbox {
             if !self.runtime.databases.is_open(&self.database) || !self.runtime.owns(duty) {
                 return;
             }
+            if self.consumer.endpoint().is_some() && !self.runtime.databases.delivers_outbound() {
+                // A restored copy only keeps the queue within its limit.
+                if counted.elapsed() >= COUNT_INTERVAL {
+                    self.drop_excess().await;
+                    counted = Instant::now();
+                }
+                pause(POLL_MS).await;
+                continue;
+            }
             let outcome = self.step(step, &mut waiting).await;
             if let Some(outcome) = outcome {
                 errors = 0;

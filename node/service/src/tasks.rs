@@ -74,7 +74,7 @@ pub fn list() -> Vec<Task> {
             .runs(|service| Arc::clone(service).measure_ceilings()),
         Task::periodic("offline sign-ons", "Checks offline users with their provider")
             .only_if(|service| service.accounts.sign_on.offline_interval().is_some())
-            .after(may_change_data)
+            .after(may_use_refresh_tokens)
             .runs(|service| sign_on::check_offline_users(&service.accounts.sign_on)),
         Task::driver("sign-ons", "Checks sessions with their sign-on provider")
             .runs(|service| sign_on::follow(Arc::clone(&service.accounts.sign_on))),
@@ -118,6 +118,7 @@ fn started_elsewhere() -> Vec<Task> {
         Task::driver("send hook", "Batches the requests to the send hook"),
         Task::periodic("pending deletions", "Finds account deletions, and starts them"),
         Task::periodic("attachment store", "Probes the attachment store"),
+        Task::periodic("attachment owner", "Reads who owns the attachment store"),
         Task::periodic("mailbox owners", "Registers subscribers with new owners"),
         Task::periodic("bot webhook owners", "Starts and stops the bots' feeds"),
         Task::periodic("push checks", "Finds the messages that devices have missed"),
@@ -130,4 +131,11 @@ fn started_elsewhere() -> Vec<Task> {
 /// Waits until accounts and conversations may change, which they may not while a data centre joins.
 pub fn may_change_data(service: &Arc<Service>) -> BoxFuture<'_, ()> {
     service.runtime.until_serving_or(Phase::replicates)
+}
+
+/// A restored copy has the original's refresh tokens, and a provider may revoke one that is used twice.
+#[crate::boxed]
+async fn may_use_refresh_tokens(service: &Arc<Service>) {
+    may_change_data(service).await;
+    service.runtime.databases.until_delivers_outbound().await;
 }

@@ -49,6 +49,8 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     node.databases.check_clock().await;
     node.databases.settle_account_rule().await;
     node.databases.refresh_level().await;
+    node.databases.record_held_data().await;
+    node.databases.refresh_identity().await;
     node.databases.begin_with(Arc::clone(&map));
     node.engine.post(engine::Input::Map(map));
     // The map may be partly a guess if it was read while databases were still opening.

@@ -14,6 +14,7 @@ use tim_cluster::membership;
 use tim_core::map::PartitionMap;
 use tim_node_border::federation;
 use tim_node_runtime::capacity::Cgroups;
+use tim_node_runtime::databases::Databases;
 use tim_node_runtime::redis_presence::{self, RedisPresence};
 use tim_node_runtime::supervisor::Supervisor;
 use tim_node_runtime::{engine, engine_task, streams};
@@ -133,9 +134,26 @@ fn run_border_tasks(node: &Layers, listener: Option<TcpListener>, supervisor: &m
         supervisor.start(tim_node_network::tasks::list(), &federation.network);
         supervisor.start(federation::tasks::list(), &Arc::new(federation.clone()));
     } else if let Some(link) = &node.border {
-        supervisor.run("border listener", Arc::clone(link).serve(listener));
-        supervisor.run("border link", Arc::clone(link).run());
+        let serve = Arc::clone(link).serve(listener);
+        supervisor.run("border listener", unless_copy(&node.databases, serve));
+        supervisor.run(
+            "border link",
+            unless_copy(&node.databases, Arc::clone(link).run()),
+        );
         supervisor.start(tim_node_border::tasks::list(), &Arc::new(link.border().clone()));
+    }
+}
+
+/// Delays a task that reaches other clusters for as long as this one is a restored copy.
+fn unless_copy<F: Future + Send + 'static>(
+    databases: &Arc<Databases>,
+    task: F,
+) -> impl Future<Output = F::Output> + Send + use<F> {
+    let databases = Arc::clone(databases);
+    let task = Box::pin(task);
+    async move {
+        databases.until_delivers_outbound().await;
+        task.await
     }
 }
 

@@ -38,7 +38,7 @@ pub use operations::{
 pub use sql::explain;
 pub use sql::{connection, dsn, error, fence, keys, seal, store};
 pub use system::{
-    figures, foreign, job, journal, level, migration, old_snapshot, poll, reference, statistics,
+    figures, foreign, identity, job, journal, level, migration, old_snapshot, poll, reference, statistics,
     table_checks, throttle,
 };
 pub use tables::{

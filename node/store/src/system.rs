@@ -5,6 +5,7 @@
 
 pub mod figures;
 pub mod foreign;
+pub mod identity;
 pub mod job;
 pub mod journal;
 pub mod level;

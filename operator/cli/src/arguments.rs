@@ -12,6 +12,7 @@ mod repair;
 mod repartition;
 mod reports;
 mod rewind;
+mod takeover;
 mod tenants;
 mod verbs;
 
@@ -35,6 +36,7 @@ pub use repartition::{
 };
 pub use reports::{ListReportsArguments, ReportsAction, ReportsArguments, ResolveReportArguments};
 pub use rewind::{AcknowledgeArguments, RefillArguments, SwitchoverArguments};
+pub use takeover::TakeoverArguments;
 pub use tenants::{
     InferArguments, TenantEraseArguments, TenantExportArguments, TenantsAction, TenantsArguments,
 };

@@ -202,6 +202,7 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         }
         Verb::Acknowledge(it) => verbs::acknowledge::run(terminal, global, plugin, &it).await,
         Verb::Refill(it) => verbs::refill::run(terminal, global, &it).await,
+        Verb::Takeover(it) => verbs::takeover::run(terminal, global, plugin, &it).await,
         Verb::Switchover(it) => verbs::switchover::run(terminal, global, plugin, &it).await,
         Verb::Repair(it) => verbs::repair::run(terminal, global, plugin, &it).await,
         Verb::DeclareRestore(it) => verbs::repair::declare_restore(terminal, global, &it).await,

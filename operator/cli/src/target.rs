@@ -125,6 +125,8 @@ pub trait Target: Send + Sync {
         seconds: u32,
         limit: Duration,
     ) -> Outcome<Option<Cause>>;
+    /// Makes the cluster replace its original. Returns the cause if that failed.
+    async fn take_over(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>>;
     /// Requests one run of session rebalancing. Returns the cause if it did not start.
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>>;
     /// Asks a serving node to recover the control group. Returns the cause if it refused or failed.

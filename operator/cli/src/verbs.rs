@@ -31,6 +31,7 @@ pub mod scale;
 pub mod secret;
 pub mod status;
 pub mod switchover;
+pub mod takeover;
 pub mod tenants;
 pub mod up;
 pub mod url;

@@ -42,6 +42,8 @@ pub enum Call {
         database: String,
         seconds: u32,
     },
+    /// Transfers the attachment store to the cluster, and turns its outbound delivery on.
+    TakeOver,
     /// Starts a repartition, or returns its status if it has already started.
     StartRepartition(Start),
     /// Validates a repartition and estimates its size, without changing anything.
@@ -94,6 +96,7 @@ impl Call {
             Self::AcknowledgeRewind { .. } => "acknowledge a rewind through",
             Self::Rebalance => "start rebalancing at",
             Self::AnnounceSwitchover { .. } => "announce a switchover at",
+            Self::TakeOver => "take over through",
             Self::StartRepartition(_) => "start a repartition at",
             Self::EstimateRepartition(_) => "estimate a repartition at",
             Self::UpdateRepartition(_) => "update a repartition at",
@@ -153,6 +156,10 @@ impl Call {
             Self::AnnounceSwitchover { database, seconds } => {
                 let request = control::AnnounceSwitchoverRequest { database, seconds };
                 let reply = node.announce_switchover(request).await?;
+                reply.map(|reply| Response::with_refusal(reply.cause))
+            }
+            Self::TakeOver => {
+                let reply = node.take_over(control::TakeOverRequest {}).await?;
                 reply.map(|reply| Response::with_refusal(reply.cause))
             }
             Self::StartRepartition(start) => {

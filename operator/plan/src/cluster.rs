@@ -187,6 +187,7 @@ fn wanted(observed: &Observed, intent: &Intent, problems: &[Problem], work: &mut
     let mut actions = Vec::from_iter(deletion::finalizer(observed));
     secrets(observed, &mut actions);
     storage_key::plan(observed, &mut actions);
+    actions.extend(crate::held_data::plan(observed));
     actions.extend(data_intact::acknowledgement(observed));
     certificates::plan(observed, intent, &mut actions);
     objects(observed, intent, &mut actions);

@@ -28,6 +28,7 @@ pub mod events;
 mod exposure;
 pub mod federation;
 mod fields;
+pub mod held_data;
 pub mod intent;
 pub mod last_working;
 pub mod layout;

@@ -1,5 +1,5 @@
-//! Forwards a request of `tim recover`, `rebalance` or `switchover` from the TimCluster's annotation to a
-//! node, and writes back the result.
+//! Forwards a request of `tim recover`, `rebalance`, `switchover` or `takeover` from the TimCluster's
+//! annotation to a node, and writes back the result.
 //!
 //! The node makes every decision. The request is removed whatever the result, so it cannot take effect in a
 //! later outage.
@@ -14,17 +14,23 @@ use serde_json::json;
 use tim_catalogue::{Report, command_line, node};
 use tim_control::Call;
 use tim_crds::TimCluster;
-use tim_crds::labels::{self, NodeRequest, REBALANCE_REQUEST, RECOVER_REQUEST, SWITCHOVER_REQUEST};
+use tim_crds::labels::{
+    self, NodeRequest, REBALANCE_REQUEST, RECOVER_REQUEST, SWITCHOVER_REQUEST, TAKEOVER_REQUEST,
+};
 use tim_plan::observed::ReportedState;
 
 /// Parses an annotation's value. The error is the form that it must have.
-fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
+fn parse(kind: NodeRequest, value: &str, uid: &str) -> Result<Call, &'static str> {
     if kind == SWITCHOVER_REQUEST {
         let form = "DATABASE/SECONDS, such as d0/600";
         let (database, seconds) = value.split_once('/').ok_or(form)?;
         let database = database.to_owned();
         let seconds = seconds.parse().map_err(|_| form)?;
         Ok(Call::AnnounceSwitchover { database, seconds })
+    } else if kind == TAKEOVER_REQUEST {
+        (value == uid)
+            .then_some(Call::TakeOver)
+            .ok_or("the TimCluster's metadata.uid")
     } else if kind == RECOVER_REQUEST {
         let force = value == labels::RECOVER_FORCE;
         let call = Call::Recover { force };
@@ -38,7 +44,12 @@ fn parse(kind: NodeRequest, value: &str) -> Result<Call, &'static str> {
 
 /// Handles the cluster's requests, if it has any.
 pub(super) async fn forward(context: &Context, cluster: &TimCluster) -> Result<(), Failure> {
-    for kind in [RECOVER_REQUEST, REBALANCE_REQUEST, SWITCHOVER_REQUEST] {
+    for kind in [
+        RECOVER_REQUEST,
+        REBALANCE_REQUEST,
+        SWITCHOVER_REQUEST,
+        TAKEOVER_REQUEST,
+    ] {
         if cluster.annotations().contains_key(kind.annotation) {
             forward_one(context, cluster, kind).await?;
         }
@@ -58,7 +69,7 @@ async fn forward_one(context: &Context, cluster: &TimCluster, kind: NodeRequest)
     let Some(value) = current.annotations().get(kind.annotation) else {
         return Ok(());
     };
-    let result = match parse(kind, value) {
+    let result = match parse(kind, value, &current.uid().unwrap_or_default()) {
         Ok(call) => {
             let nodes = nodes(context, cluster).await?;
             request(context, nodes.as_ref(), kind, call).await

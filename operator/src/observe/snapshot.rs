@@ -100,6 +100,7 @@ impl Snapshot {
             has_waiting_objects: false,
             has_name_conflict: false,
         };
+        snapshot.databases.has_held_data = snapshot.secrets.has_held_data == Some(true);
         let set = snapshot.stateful_set.as_ref();
         if let Some(previous) = set.and_then(|set| tim_plan::provided_key::previous_location(cluster, set)) {
             snapshot.secrets.check_move(context, cluster, &previous).await?;

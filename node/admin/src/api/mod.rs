@@ -74,6 +74,7 @@ mod storage;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod streamed_messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod takeover;
 mod tenant_data;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 pub(crate) mod tenants;

@@ -6,7 +6,7 @@ use super::{
     accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, declarations,
     deleted_rooms, deletions, devices, federation, history, identities, import, invitation_codes,
     invitations, lists, messages, moderation, permissions, pins, push, reports, rewinds, rooms, rosters,
-    send, sessions, storage, streamed_messages, tenant_data, tenants, unread, virtual_rooms,
+    send, sessions, storage, streamed_messages, takeover, tenant_data, tenants, unread, virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -163,5 +163,6 @@ routes! {
     cluster::refill:                    Admin,   NoTenants, NoBots;
     rewinds::accounts:                  Read,    NoTenants, NoBots;
     rewinds::acknowledge:               Admin,   NoTenants, NoBots;
+    takeover::take_over:                Admin,   NoTenants, NoBots;
     rewinds::switchover:                Operate, NoTenants, NoBots;
 }

@@ -2,6 +2,7 @@
 //! map.
 
 use super::Databases;
+use super::held_data::HeldData;
 use super::map::founding_map;
 use super::volume::Volume;
 use std::sync::Arc;
@@ -44,6 +45,7 @@ impl Databases {
                 .unwrap_or(0),
         };
         self.agreement.volume.get_or_init(|| Volume::new(config));
+        self.held_data.get_or_init(|| HeldData::new(config));
         self.health
             .ready_when_read_only
             .store(config.storage.ready_when_read_only, Ordering::Relaxed);
@@ -68,6 +70,14 @@ impl Databases {
         let mut may_lose_commits = names.clone();
         may_lose_commits.retain(|name| self.accepts_commit_loss(name));
         founding_map(&self.store, &partitioning, &names, level, &may_lose_commits).await
+    }
+
+    /// Records that the cluster exists, so that it never takes empty databases for new ones.
+    #[crate::boxed]
+    pub async fn record_held_data(&self) {
+        if let Some(held_data) = self.held_data.get() {
+            held_data.save().await;
+        }
     }
 
     /// Decides the account rule if no stored IDs have, and records it. If that fails, the next probe of a

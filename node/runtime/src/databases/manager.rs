@@ -48,7 +48,10 @@ fn is_refusal(error: &StoreError) -> bool {
     error.retry() == Retry::AfterRemedy
         || matches!(
             error,
-            StoreError::Empty { .. } | StoreError::ServersDiffer { .. } | StoreError::SequenceBehind { .. }
+            StoreError::Empty { .. }
+                | StoreError::HeldData { .. }
+                | StoreError::ServersDiffer { .. }
+                | StoreError::SequenceBehind { .. }
         )
 }
 

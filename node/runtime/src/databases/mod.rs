@@ -34,7 +34,9 @@ mod floor;
 mod forward;
 mod founding;
 mod health;
+mod held_data;
 mod hosting_tasks;
+mod identity;
 mod import;
 mod inbox;
 mod invitation_codes;
@@ -76,6 +78,7 @@ mod waiting;
 mod writers;
 
 pub use bot_webhooks::{BotWebhook, BotWebhooks};
+pub(crate) use identity::follow_identity;
 pub use inbox::{Previews, Urgency};
 pub use map::follow;
 pub use reads::Gaps;
@@ -158,6 +161,8 @@ pub struct Databases {
     declared: Declared,
     expected: map::expected::Expected,
     agreement: agreement::Agreement,
+    held_data: std::sync::OnceLock<held_data::HeldData>,
+    known_identity: identity::Known,
     floor: floor::Floor,
     initial_layout: parking_lot::RwLock<founding::InitialLayout>,
     registry: Arc<HealthRegistry>,
@@ -243,6 +248,8 @@ impl Databases {
             declared: Declared::default(),
             expected: map::expected::Expected::default(),
             agreement: agreement::Agreement::default(),
+            held_data: std::sync::OnceLock::new(),
+            known_identity: identity::Known::default(),
             floor: floor::Floor::default(),
             initial_layout: parking_lot::RwLock::default(),
             health: DatabaseHealth::new(Arc::clone(&registry)),

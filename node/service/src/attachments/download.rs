@@ -242,7 +242,11 @@ impl Attachments {
         match &download.source {
             Source::Local(record, key) => {
                 let name = object_name(*record);
-                let content = self.blobs().await?.read(&name, key, download.size, range).await;
+                let content = self
+                    .readable()
+                    .await?
+                    .read(&name, key, download.size, range)
+                    .await;
                 let content = content.map_err(|error| self.store_failed(&error))?;
                 Ok(content.map_err(move |error| this.store_failed(&error)).boxed())
             }

@@ -1,5 +1,6 @@
 //! Probes the attachment store, so that a failure shows in the status and the metrics even without transfers.
 
+use super::ownership::Access;
 use super::{Attachments, report};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,12 +19,18 @@ const INTERVAL: Duration = Duration::from_secs(300);
 const BACKOFF: Backoff = Backoff::from_millis(2_000, 16_000);
 
 impl Attachments {
-    /// Fails if the store is unusable. Otherwise returns whether it reports an absent file as such.
+    /// Fails if the store is unusable. Otherwise returns what limits its use, if anything does.
     #[crate::boxed]
-    async fn probe(&self, name: &str) -> Result<bool, tim_blobs::Error> {
+    async fn probe(&self, name: &str) -> Result<Option<Report>, tim_blobs::Error> {
+        if let Access::Nothing(owner) = self.access().await? {
+            let observed = format!("uploads and deletions are off: the attachment store belongs to {owner}");
+            return Ok(Some(Report::new(&storage::ATTACHMENT_STORE_FOREIGN, observed)));
+        }
         let blobs = self.open().await?;
         Box::pin(blobs.probe(name)).await?;
-        Box::pin(blobs.reports_absence(name)).await
+        let is_listable = Box::pin(blobs.reports_absence(name)).await?;
+        let observed = "the credentials for the attachment bucket lack s3:ListBucket";
+        Ok((!is_listable).then(|| Report::new(&storage::ATTACHMENT_BUCKET_NOT_LISTABLE, observed)))
     }
 
     /// Reads from the store, for [`tim_core::reachability`].
@@ -47,6 +54,7 @@ impl Attachments {
             vec![(u64::from(gauge.load(Ordering::Relaxed)), Vec::new())]
         });
         self.errors.add(0, &[]);
+        self.runtime.databases.until_identity_is_read().await;
         Periodic::new(&self.runtime.health, "attachment store", INTERVAL)
             .backoff(BACKOFF)
             .woken_by(&self.failed)
@@ -66,11 +74,7 @@ impl Attachments {
             .await;
         is_up.store(probed.is_ok(), Ordering::Relaxed);
         let problem = match &probed {
-            Ok(true) => None,
-            Ok(false) => {
-                let observed = "the credentials for the attachment bucket lack s3:ListBucket";
-                Some(Report::new(&storage::ATTACHMENT_BUCKET_NOT_LISTABLE, observed))
-            }
+            Ok(problem) => problem.clone(),
             Err(error) => {
                 // The text of an S3 error varies, and the health registry would log each change.
                 self.log.warn(&report(error));

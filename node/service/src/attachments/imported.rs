@@ -33,7 +33,7 @@ impl Attachments {
         size: u64,
         body: &mut UploadBody,
     ) -> Result<(), Error> {
-        self.blobs().await?;
+        self.writable().await?;
         let limit = self.config().file_bytes_max;
         let databases = &self.runtime.databases;
         if size > limit {

@@ -90,7 +90,7 @@ impl Attachments {
         (name, media_type): (String, String),
         size: u64,
     ) -> Result<Attachment, Error> {
-        self.blobs().await?;
+        self.writable().await?;
         let config = self.config();
         let databases = &self.runtime.databases;
         if size > config.file_bytes_max {
@@ -266,7 +266,10 @@ impl Attachments {
             }
             self.deleted.add(1, &[]);
         }
-        let blobs = self.blobs().await?;
+        let Some(blobs) = self.deletable().await? else {
+            // The record has lost its key, and stays for the first scan after a takeover.
+            return Ok(true);
+        };
         let name = object_name(attachment.id);
         if let AttachmentState::PartialReleased(parts) = &attachment.state {
             self.delete_parts(&name, parts).await?;

@@ -65,7 +65,9 @@ pub async fn run(attachments: Arc<Attachments>) {
     let erasures = attachments.follow_erasures();
     let cancellations = attachments.follow_cancellations();
     let retries = attachments.retry_unswept();
-    tokio::join!(attachments.check_store(), scan, erasures, cancellations, retries);
+    let probes = attachments.check_store();
+    let owner = attachments.follow_owner();
+    tokio::join!(probes, owner, scan, erasures, cancellations, retries);
 }
 
 fn has_attachment(entry: &Entry) -> bool {

@@ -30,7 +30,7 @@ impl Attachments {
         body: &mut UploadBody,
     ) -> Result<(), Error> {
         let _permit = self.uploads.acquire(owner, &self.runtime).await?;
-        self.blobs().await?;
+        self.writable().await?;
         let attachment = self.find(owner, id).await?;
         self.store_content(attachment, declared, body).await.map(drop)
     }
@@ -55,7 +55,7 @@ impl Attachments {
         declared: Option<u64>,
         body: &mut UploadBody,
     ) -> Result<Attachment, Error> {
-        let blobs = self.blobs().await?;
+        let blobs = self.writable().await?;
         let id = attachment.id;
         if attachment.state != AttachmentState::Reserved {
             return Err(AttachmentError::AlreadyUploaded.into());

@@ -61,7 +61,9 @@ impl Sender {
     async fn step(&mut self, name: &DatabaseName, task: &mut Periodic<'_>) -> Result<(), Report> {
         task.set_interval(POLL);
         self.store_outcomes().await?;
-        if let Some(database) = self.push.served(name) {
+        // In a restored copy, each device's wake stays due.
+        let delivers = self.push.runtime.databases.delivers_outbound();
+        if let Some(database) = self.push.served(name).filter(|_| delivers) {
             self.start_due(&database).await?;
         }
         if !self.unfinished.is_empty() {

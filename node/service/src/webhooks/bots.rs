@@ -204,6 +204,11 @@ impl Feeds {
     async fn refresh(&mut self, runtime: &Arc<Runtime>, shared: &Arc<Shared>) -> Result<(), Report> {
         let timeout = Duration::from_millis(runtime.config.webhooks.timeout_millis);
         let running = &mut self.running;
+        if !runtime.databases.delivers_outbound() {
+            // The events wait behind the bots' cursors.
+            running.clear();
+            return Ok(());
+        }
         running.retain(|bot, _| owned::owns(runtime, bot));
         let result = self.owned.active(runtime).await.map(|wanted| {
             running.retain(|bot, task| wanted.get(bot) == Some(&task.feed.webhook));

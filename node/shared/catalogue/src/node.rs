@@ -883,4 +883,24 @@ causes! {
         remedy: "use a server with TLS, and add sslmode=verify-full or ssl-mode=VERIFY_IDENTITY and its CA to the DSN, unless you trust the network",
         severity: Stays,
     }
+
+    RESTORED_COPY = "TIM-N285" {
+        name: "restored_copy",
+        reason: "RestoredCopy",
+        what: "The cluster is a restored copy, so its outbound delivery is off.",
+        why: "A restore or a clone has the original's webhooks, push registrations and partners, and the original may still be running.",
+        meaning: "This is advice, and does not affect health. Webhook events wait up to webhooks.waiting_max, push notifications for a day, and messages for bots and partners in their conversations. A data centre stays unready.",
+        remedy: "if this cluster replaces the original, stop that one and run tim takeover CLUSTER; a staging copy needs no action",
+        severity: Stays,
+    }
+
+    TAKEOVER_FAILED = "TIM-N286" {
+        name: "takeover_failed",
+        reason: "TakeoverFailed",
+        what: "The cluster cannot take over yet.",
+        why: "No database responds, or one is unavailable before the cluster has recorded its identity.",
+        meaning: "Nothing was changed.",
+        remedy: "repair the databases that tim status reports, and run tim takeover again",
+        severity: Stays,
+    }
 }

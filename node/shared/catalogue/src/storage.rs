@@ -603,6 +603,46 @@ causes! {
         severity: Stays,
     }
 
+    CLUSTER_HELD_DATA = "TIM-S224" {
+        name: "cluster_held_data",
+        reason: "ClusterHeldData",
+        what: "The databases are empty, but the cluster has held data.",
+        why: "Their volumes are lost, or the DSNs lead to other databases.",
+        meaning: "Nodes create no tables and admit no client, so nobody can register the names of the lost accounts.",
+        remedy: "correct the DSNs, or restore a backup; to start empty instead, delete the file that the message names, or on Kubernetes run kubectl annotate secret SECRET held-data.timcluster.io/CLUSTER- for the storage key's Secret",
+        severity: Stays,
+    }
+
+    ATTACHMENT_STORE_FOREIGN = "TIM-S225" {
+        name: "attachment_store_foreign",
+        reason: "AttachmentStoreForeign",
+        what: "The attachment store belongs to another cluster.",
+        why: "This cluster is a restore, a clone or a new one with that cluster's store, or that cluster has taken the store over.",
+        meaning: "Downloads work. Uploads fail, and no file is deleted.",
+        remedy: "if this cluster replaces the other, stop that one and run tim takeover CLUSTER; otherwise give this cluster a store of its own",
+        severity: Stays,
+    }
+
+    ATTACHMENT_STORE_UNCONFIRMED = "TIM-S226" {
+        name: "attachment_store_unconfirmed",
+        reason: "AttachmentStoreUnconfirmed",
+        what: "The attachment store has files, but no recorded owner.",
+        why: "Release 0.8.0 or an older one has written them, or they were copied without the object named owner.",
+        meaning: "This is advice, and does not affect health. Uploads and downloads work. A deleted attachment loses its key at once, but its encrypted file stays until the ownership is confirmed.",
+        remedy: "make sure that this cluster is the original and no staging copy, and run tim takeover CLUSTER",
+        severity: Stays,
+    }
+
+    RESTORE_STORE_FOREIGN = "TIM-S227" {
+        name: "restore_store_foreign",
+        reason: "RestoreStoreForeign",
+        what: "A restore cannot write files to an attachment store that belongs to another cluster.",
+        why: "The store lacks files of the backup. Its owner has deleted them, or never had them.",
+        meaning: "The restore writes nothing there. In the original's store, it leaves those files out and continues. In any other, it fails.",
+        remedy: "to get every file of the backup, restore with an empty attachment store, such as a new prefix or directory",
+        severity: Stays,
+    }
+
     COMMIT_LOSS_NOT_ACCEPTED = "TIM-S248" {
         name: "commit_loss_not_accepted",
         reason: "CommitLossNotAccepted",

@@ -97,7 +97,7 @@ pub use search::Search;
 pub use security::{Profile, Security};
 pub use send_hook::*;
 pub use sessions::{Cursors, Sessions};
-pub use storage::{RESTORE_ID_FILE, Storage, commit_loss_file};
+pub use storage::{HELD_DATA_FILE, RESTORE_ID_FILE, Storage, commit_loss_file};
 pub use streamed_messages::StreamedMessages;
 pub use telemetry::Telemetry;
 pub use tenants::{TenantPush, TenantQuotas, TenantSettings, Tenants};

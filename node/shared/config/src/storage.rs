@@ -4,6 +4,9 @@ use crate::secrets::Outbound;
 use crate::{LoadError, Retention};
 use serde::{Deserialize, Serialize};
 
+/// The file in `storage.dsn_directory` by which the operator reports that the cluster has held data.
+pub const HELD_DATA_FILE: &str = "_held.data";
+
 /// The file in `storage.dsn_directory` that names the cluster's latest restore. The file of that name in
 /// `node.data_directory` names the restore that the node's state belongs to.
 pub const RESTORE_ID_FILE: &str = "_restore.id";

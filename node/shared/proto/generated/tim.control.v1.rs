@@ -290,6 +290,14 @@ pub struct RewindReply {
     #[prost(message, optional, tag = "1")]
     pub cause: ::core::option::Option<Cause>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TakeOverReply {
+    /// Absent on success.
+    #[prost(message, optional, tag = "1")]
+    pub cause: ::core::option::Option<Cause>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RewoundDatabase {
     #[prost(string, tag = "1")]
@@ -1560,6 +1568,30 @@ pub mod node_control_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Makes this cluster the owner of its attachment store, and turns on the delivery of a restored copy. Idempotent.
+        pub async fn take_over(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TakeOverRequest>,
+        ) -> std::result::Result<tonic::Response<super::TakeOverReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/tim.control.v1.NodeControl/TakeOver",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("tim.control.v1.NodeControl", "TakeOver"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Idempotent by operation id.
         pub async fn start_repartition(
             &mut self,
@@ -1948,6 +1980,11 @@ pub mod node_control_server {
             &self,
             request: tonic::Request<super::AnnounceSwitchoverRequest>,
         ) -> std::result::Result<tonic::Response<super::RewindReply>, tonic::Status>;
+        /// Makes this cluster the owner of its attachment store, and turns on the delivery of a restored copy. Idempotent.
+        async fn take_over(
+            &self,
+            request: tonic::Request<super::TakeOverRequest>,
+        ) -> std::result::Result<tonic::Response<super::TakeOverReply>, tonic::Status>;
         /// Idempotent by operation id.
         async fn start_repartition(
             &self,
@@ -2463,6 +2500,52 @@ pub mod node_control_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AnnounceSwitchoverSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tim.control.v1.NodeControl/TakeOver" => {
+                    #[allow(non_camel_case_types)]
+                    struct TakeOverSvc<T: NodeControl>(pub Arc<T>);
+                    impl<
+                        T: NodeControl,
+                    > tonic::server::UnaryService<super::TakeOverRequest>
+                    for TakeOverSvc<T> {
+                        type Response = super::TakeOverReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TakeOverRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeControl>::take_over(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TakeOverSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8,6 +8,7 @@
 mod check;
 mod cipher;
 mod download;
+mod owner;
 mod reader;
 mod s3;
 mod staging;
@@ -16,6 +17,7 @@ mod writer;
 pub use check::Check;
 pub use cipher::FileKey;
 pub use download::download;
+pub use owner::{Owner, Ownership, claim};
 pub use s3::{Retries, StaticKeys, client as s3_client, error_summary, static_keys, try_keys};
 pub use staging::Staging;
 pub use writer::Writer;

@@ -6,6 +6,7 @@
 
 mod capacity;
 mod consistency;
+mod copy_identity;
 mod indexes;
 mod lease;
 mod load;

@@ -157,6 +157,14 @@ pub enum StoreError {
         /// What it lacks, as the predicate of a sentence.
         found: String,
     },
+    /// No database has data, but the cluster has held some. Nothing changed; retry once it is restored, or
+    /// the record is removed.
+    #[error("database {database} is empty, but {record} records that this cluster has held data")]
+    HeldData {
+        database: DatabaseName,
+        /// Where the record is.
+        record: String,
+    },
     /// New journal rows would get IDs below the stored ones. Nothing changed; retry once the role may advance
     /// the sequence.
     #[error(
@@ -389,6 +397,7 @@ impl StoreError {
             | Self::RepairPending
             | Self::RewindUnconfirmed
             | Self::Empty { .. }
+            | Self::HeldData { .. }
             | Self::ServersDiffer { .. }
             | Self::SequenceBehind { .. }
             | Self::UnsafeTable { .. }
@@ -450,6 +459,7 @@ impl StoreError {
             Self::RepairPending => &storage::REWOUND,
             Self::RewindUnconfirmed => &storage::REWIND_UNCONFIRMED,
             Self::Empty { .. } => &storage::DATABASE_EMPTY,
+            Self::HeldData { .. } => &storage::CLUSTER_HELD_DATA,
             Self::SequenceBehind { .. } => &storage::SEQUENCE_BEHIND,
             Self::ServersDiffer { .. } => &storage::SERVERS_DIFFER,
             Self::RowTooNew { .. } => &storage::ROW_TOO_NEW,

@@ -32,6 +32,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "backup",
             "restore",
             "refill",
+            "takeover",
             "recover",
             "replace",
             "repair",

@@ -14,6 +14,7 @@ use super::repartition::{
 };
 use super::reports::ReportsArguments;
 use super::rewind::{AcknowledgeArguments, RefillArguments, SwitchoverArguments};
+use super::takeover::TakeoverArguments;
 use super::tenants::TenantsArguments;
 use clap::{Args, Subcommand, ValueEnum};
 use std::net::Ipv4Addr;
@@ -154,6 +155,13 @@ Examples
   kubectl tim acknowledge chat -n chat   the same on Kubernetes
 If a DSN leads to an old copy by mistake, correct it instead: the accounts come back.")]
     Acknowledge(AcknowledgeArguments),
+    /// Let a restored cluster replace its original
+    #[command(before_help = "\
+Examples
+  tim takeover chat                   own the attachment store, and turn webhooks and push on
+  kubectl tim takeover chat -n chat   the same on Kubernetes
+Stop the original first. After an upgrade from 0.8.0, this confirms who owns the store.")]
+    Takeover(TakeoverArguments),
     /// Announce a database switchover that loses no commits
     #[command(before_help = "\
 Examples

@@ -568,6 +568,11 @@ impl Target for KubernetesTarget {
             .await
     }
 
+    async fn take_over(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
+        let uid = self.cluster(cluster).await?.metadata.uid.unwrap_or_default();
+        self.request(cluster, labels::TAKEOVER_REQUEST, &uid, limit).await
+    }
+
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
         self.request(cluster, labels::REBALANCE_REQUEST, "true", limit)
             .await

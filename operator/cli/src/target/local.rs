@@ -419,6 +419,10 @@ impl Target for LocalTarget {
             .await
     }
 
+    async fn take_over(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
+        self.request(cluster, Call::TakeOver, limit).await
+    }
+
     async fn rebalance(&self, cluster: &str, limit: Duration) -> Outcome<Option<Cause>> {
         self.request(cluster, Call::Rebalance, limit).await
     }

@@ -109,6 +109,7 @@ impl Supervisor {
             | Action::GrowVolume { .. }
             | Action::Backup(_)
             | Action::DeleteVolume { .. }
+            | Action::RecordHeldData
             | Action::AdoptSecret(_)
             | Action::ProtectFromPruning(_)
             | Action::SetCommonMetadata(_)

@@ -26,6 +26,8 @@ pub struct DatabaseSecrets {
     pub referenced: BTreeMap<String, SecretData>,
     /// The nodes' database Secret as it is now.
     pub current: SecretData,
+    /// See [`crate::held_data`].
+    pub has_held_data: bool,
 }
 
 /// Returns the Secret, and the state of the DSN of each database that the spec lists or that is retained.
@@ -46,6 +48,9 @@ pub(super) fn secret(usage: &Usage<'_>, secrets: &DatabaseSecrets) -> (Value, BT
             current.filter(|(key, _)| is_own(key)).collect()
         }));
         states.insert(name.clone(), state);
+    }
+    if secrets.has_held_data {
+        data.insert(tim_config::HELD_DATA_FILE.to_owned(), b"true".to_vec());
     }
     data.insert(LIST_FILE.to_owned(), render_list(cluster, &list).into_bytes());
     data.extend(latest_restore(usage, secrets).map(|id| (RESTORE_ID_FILE.to_owned(), id)));

@@ -61,7 +61,8 @@ impl Databases {
     /// unavailable.
     ///
     /// # Errors
-    /// [`StoreError::Empty`] if it should hold data.
+    /// [`StoreError::Empty`] if it should hold data, and [`StoreError::HeldData`] if all are empty but should
+    /// not be.
     #[crate::boxed]
     pub(in crate::databases) async fn is_new(&self, database: &Database) -> Result<bool, StoreError> {
         self.expected.empty.lock().insert(database.name().clone());
@@ -84,6 +85,10 @@ impl Databases {
         let mut others = self.declared();
         others.retain(|name| name != database.name() && self.is_open(name));
         if others.is_empty() {
+            // The nodes would found a cluster.
+            if let Some(held_data) = self.held_data.get().filter(|_| self.known_map().is_none()) {
+                held_data.check_new(database)?;
+            }
             return Ok(true);
         }
         let seen = read_fences(&self.store, &[]).await;

@@ -253,7 +253,12 @@ impl Attachments {
         };
         let name = object_name(record.id);
         let failed = |error| self.store_failed(&error);
-        let content = Box::pin(self.blobs().await?.read(&name, key, record.size, 0..record.size)).await;
+        let content = Box::pin(
+            self.readable()
+                .await?
+                .read(&name, key, record.size, 0..record.size),
+        )
+        .await;
         let mut content = content.map_err(failed)?;
         let mut hash = Context::new(&SHA256);
         while let Some(chunk) = content.try_next().await.map_err(failed)? {

@@ -92,7 +92,10 @@ impl Attachments {
         let name = object_name(attachment.id);
         let mut upload = Upload {
             attachments: self,
-            staging: self.blobs().await?.staging(&name, &parts.secret, attachment.size),
+            staging: self
+                .writable()
+                .await?
+                .staging(&name, &parts.secret, attachment.size),
             attachment,
             name,
             parts,
@@ -116,7 +119,7 @@ impl Attachments {
     }
 
     async fn delete_listed(&self, name: &str, ids: Vec<u64>, assemblies: &[String]) -> Result<(), Error> {
-        let deleted = Box::pin(self.blobs().await?.delete_parts(name, ids, assemblies)).await;
+        let deleted = Box::pin(self.writable().await?.delete_parts(name, ids, assemblies)).await;
         deleted.map_err(|error| self.store_failed(&error))
     }
 }
@@ -309,7 +312,7 @@ impl Upload<'_> {
                 Ok(())
             }
             Err(gone @ Error::Attachment(_)) => {
-                let deleted = Box::pin(self.attachments.blobs().await?.delete(&self.name, None)).await;
+                let deleted = Box::pin(self.attachments.writable().await?.delete(&self.name, None)).await;
                 deleted.map_err(|error| self.attachments.store_failed(&error))?;
                 Err(gone)
             }

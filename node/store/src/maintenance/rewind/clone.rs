@@ -12,6 +12,7 @@ use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::timeline::TABLE;
 use crate::sql::transaction::{Transaction, summary};
+use crate::system::identity::{self, Identity};
 use crate::system::migration::{self, GENERATION_ROW, GROUP_ROW};
 
 /// What a database records of the cluster that has used it.
@@ -141,8 +142,8 @@ async fn mark_restored(transaction: &Transaction) -> Result<(), StoreError> {
         .map(drop)
 }
 
-/// Binds the database to another cluster, which will found its own control group and treat the data as
-/// restored.
+/// Binds the database to another cluster, which will found its own control group, treat the data as
+/// restored, and start as a copy.
 pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreError> {
     database
         .transact(Access::Write, async |transaction| {
@@ -152,6 +153,7 @@ pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreE
                 .run(summary("UPDATE", "tim_binding"), text, params![cluster])
                 .await?;
             mark_restored(transaction).await?;
+            identity::write(transaction, Identity::of_clone(cluster)).await?;
             let text = "DELETE FROM tim_bootstrap";
             transaction
                 .run(summary("DELETE", "tim_bootstrap"), text, Vec::new())

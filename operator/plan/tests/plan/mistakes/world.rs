@@ -379,6 +379,7 @@ impl World {
             .clone();
         let databases = cluster.spec.databases.iter();
         let databases = DatabaseSecrets {
+            has_held_data: false,
             referenced: databases
                 .filter_map(|database| Some((database.name.clone(), secret(&database.dsn_secret_ref.name)?)))
                 .collect(),

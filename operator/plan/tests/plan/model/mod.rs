@@ -357,6 +357,7 @@ impl Model {
                     ring.keys = ring.keys.max(*generation);
                 }
             }
+            Action::RecordHeldData => self.secrets.has_held_data = Some(true),
             Action::RenewAuthority => self.secrets.authority_not_after = Some(self.later(3650 * 24)),
             Action::IssueCertificates { nodes, operator } => self.issue(nodes, *operator),
             Action::ApplyObject(id) => {
