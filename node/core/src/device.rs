@@ -179,6 +179,13 @@ impl DeviceList {
             .is_some_and(|device| device.changed_ms > login_ms)
     }
 
+    /// Returns the time of the latest login or removal, which never falls in a change or a merge.
+    #[must_use]
+    pub fn progress(&self) -> u64 {
+        let latest_ms = self.devices.values().map(|device| device.changed_ms).max();
+        u64::try_from(latest_ms.unwrap_or(0)).unwrap_or(0)
+    }
+
     /// Returns the device's class if a login needs no [`Self::register`].
     #[must_use]
     pub fn up_to_date(&self, identity: &Identity, now_ms: i64) -> Option<DeviceClass> {

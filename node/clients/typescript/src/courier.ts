@@ -31,6 +31,8 @@ const RETRY_BACKOFF_MS = { first: 50, max: 2000 } as const;
 /** The limits of one request. */
 const EVENTS_MAX = 64;
 const CHARS_MAX = 350_000;
+/** The field of a request that only asks what the other host has. */
+const NO_EVENTS = { position: Number.MAX_SAFE_INTEGER } as const;
 /** The operations that add events to their conversation. */
 const EVENT_OPERATIONS = new Set<unknown>([
   "putGrants",
@@ -111,7 +113,7 @@ export class Courier {
     const { id: _, ...payload } = request.payload;
     const place = this.#place();
     if (REPEATED_OPERATIONS.has(payload.op) || (request.command === Command.Nodes && payload.usermap)) {
-      await this.#change((ledger) => add(ledger, place, payload as Subject, payload, Date.now()));
+      await this.#keepRepeat(place, payload as Subject, payload);
     }
     for (const subject of subjectsOfEvents(request, result)) {
       for (let failures = 0; ; failures++) {
@@ -124,6 +126,12 @@ export class Courier {
       }
     }
     return true;
+  }
+
+  async #keepRepeat(place: Place, subject: Subject, repeat: Repeat): Promise<void> {
+    await this.#change((ledger) => add(ledger, place, subject, repeat, Date.now()));
+    // For a checkpoint that covers the write. If this fails, the next poll gets one.
+    await this.#exchange(place, subject, NO_EVENTS).catch(() => {});
   }
 
   /** Keeps a call from reaching the next host before the handover. */
@@ -160,17 +168,29 @@ export class Courier {
     const [timer, place] = [this.#timer, this.#place()];
     await this.#change((ledger) => expire(ledger, Date.now()));
     await (this.#rounds === 0 ? this.#handOverOnce() : this.#handOver());
-    for (const entry of this.#store.ledger.filter((each) => isAt(each, place))) {
-      await this.#exchange(place, entry, { position: Number.MAX_SAFE_INTEGER }).catch(async (error) => {
-        if (isFinal(error)) await this.#change((ledger) => update(ledger, entry, {}, 0));
-      });
-    }
+    for (const entry of this.#entriesAt(place)) await this.#poll(place, entry);
     if (timer === this.#timer) this.#schedule(backoffMs(POLL_BACKOFF_MS, ++this.#rounds));
   }
 
+  #entriesAt(place: Place): Entry[] {
+    return this.#store.ledger.filter((entry) => isAt(entry, place));
+  }
+
+  /** Asks the host about one of its own entries. */
+  async #poll(place: Place, entry: Entry): Promise<void> {
+    await this.#exchange(place, entry, NO_EVENTS).catch(async (error) => {
+      if (isFinal(error)) await this.#change((ledger) => update(ledger, entry, {}, 0));
+    });
+  }
+
   #handOverOnce(): Promise<void> {
-    const login = JSON.stringify([this.#host.connection.generation, this.#place()]);
-    if (this.#handover?.login !== login) this.#handover = { login, done: this.#handOver() };
+    const place = this.#place();
+    const login = JSON.stringify([this.#host.connection.generation, place]);
+    if (this.#handover?.login !== login) {
+      // The host may have lost writes since the last login, and they must precede new ones.
+      const polls = Promise.all(this.#entriesAt(place).map((entry) => this.#poll(place, entry)));
+      this.#handover = { login, done: polls.then(() => this.#handOver()) };
+    }
     return this.#handover.done;
   }
 
@@ -192,7 +212,7 @@ export class Courier {
         const { call } = this.#host;
         await (repeat.op ? this.#request(repeat) : call({ kind: "write", command: Command.Nodes, payload: repeat }));
         if (!isAt(place, this.#place())) break;
-        await this.#change((ledger) => add(ledger, place, entry, repeat, Date.now()));
+        await this.#keepRepeat(place, entry, repeat);
       } catch (error) {
         if (!(hasEvents && isFinal(error))) break;
       }
@@ -223,12 +243,15 @@ export class Courier {
   /** Sends the request `outbox`, and applies the response if it comes from `place`. */
   async #exchange(place: Place, { peer, room }: Subject, fields?: object): Promise<undefined> {
     const earlier = held(this.#store.ledger, place, { peer, room });
-    const request = { op: "outbox", peer, room, position: positionOf(earlier), ...fields };
+    const { checkpoint } = earlier;
+    const request = { op: "outbox", peer, room, position: positionOf(earlier), checkpoint, ...fields };
     const [response] = await this.#request(request).finally(() => {
       if (!isAt(place, this.#place())) throw unconfirmed();
     });
     const { outbox = {} } = response as { outbox?: Owed };
     await this.#change((ledger) => update(ledger, earlier, outbox, Date.now()));
+    // The next request starts a new entry, which has no checkpoint.
+    if (outbox.lost && checkpoint) await this.#exchange(place, { peer, room }, fields);
   }
 
   #request(fields: Repeat): Promise<Payload[]> {

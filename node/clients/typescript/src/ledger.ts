@@ -37,6 +37,8 @@ export interface Owed {
   events?: SignedEvent[];
   first?: number;
   lacksState?: boolean;
+  checkpoint?: string;
+  lost?: boolean;
 }
 
 export interface Entry extends Place, Subject {
@@ -44,6 +46,8 @@ export interface Entry extends Place, Subject {
   changedMs: number;
   events: SignedEvent[];
   repeats: Repeat[];
+  /** The host checks with it that it still has these writes. */
+  checkpoint?: string;
 }
 
 /** Oldest first. Functions return a new ledger, and never change an entry. */
@@ -73,6 +77,10 @@ export function update(ledger: Ledger, earlier: Entry, owed: Owed, now: number):
   const { first = Infinity, lacksState } = owed;
   let chars = ledger.flatMap(({ events }) => events).reduce((sum, { data = "" }) => sum + data.length, 0);
   return change(ledger, earlier, (entry) => {
+    // A response that another has overtaken has an older checkpoint.
+    const isLatest = entry.checkpoint === earlier.checkpoint;
+    // No host has a negative epoch, so the entry is handed over.
+    if (owed.lost) return isLatest ? { epoch: -now } : {};
     const events = entry.events.filter(({ position }) => position > positionOf(earlier) || position >= first);
     const added = (owed.events ?? []).filter(({ position }) => position > positionOf(entry));
     for (const { position, mid, data } of added) {
@@ -83,7 +91,8 @@ export function update(ledger: Ledger, earlier: Entry, owed: Owed, now: number):
       else events.push({ position, mid });
     }
     const repeats = entry.repeats.filter((one) => lacksState || !earlier.repeats.some((each) => isSame(each, one)));
-    return { events, repeats, changedMs: added.length > 0 ? now : entry.changedMs };
+    const { checkpoint } = isLatest || added.length > 0 ? owed : entry;
+    return { events, repeats, checkpoint, changedMs: added.length > 0 ? now : entry.changedMs };
   });
 }
 

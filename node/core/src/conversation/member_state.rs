@@ -126,6 +126,21 @@ impl MemberState {
         mid <= self.read && (mid.as_seq().is_some() || self.seen.contains(mid))
     }
 
+    /// Returns a number for each value that an account can change. None falls in a change or a merge.
+    #[must_use]
+    pub fn progress(&self) -> [u64; 7] {
+        let time = |time: i64| u64::try_from(time).unwrap_or(0);
+        [
+            self.read.0,
+            time(self.pinned.changed_ms),
+            time(self.muted.changed_ms),
+            time(self.marked_unread.changed_ms),
+            self.cleared.end.0,
+            self.hidden.end.0,
+            time(self.hidden_ns),
+        ]
+    }
+
     /// Returns the state after a local change. `arrived` are the conversation's events here, and `newest_ns`
     /// is its newest timestamp.
     #[must_use]

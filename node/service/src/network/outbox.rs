@@ -3,6 +3,7 @@
 //! Events are signed, so they keep their identity and `mid` on that way, and take effect once.
 
 use super::Addresses;
+use super::checkpoint::Checkpoint;
 use crate::chat::{Chat, Visibility};
 use crate::error::{Error, NetworkError};
 use crate::fields::{Fields, invalid};
@@ -12,7 +13,7 @@ use std::sync::{Arc, Weak};
 use tim_catalogue::protocol::ADDRESS_UNAVAILABLE;
 use tim_core::border::shipping::{Answer, LogEvent, LogRange, Page};
 use tim_core::conversation::Refusal;
-use tim_core::id::{AccountId, ConversationId, Seq};
+use tim_core::id::{AccountId, ConversationId, Mid, Seq};
 use tim_core::placement;
 use tim_federation::{Address, ClusterId, Conversation, RoomName, Scope, Transfer};
 use tim_node_runtime::clock;
@@ -37,6 +38,8 @@ pub(crate) struct OutboxRequest {
     chat: Option<Chat>,
     events: Vec<Bytes>,
     position: Seq,
+    /// `None` if it is malformed.
+    checkpoint: Option<Checkpoint>,
 }
 
 impl OutboxRequest {
@@ -52,6 +55,8 @@ impl OutboxRequest {
             chat: has_chat.then(|| fields.chat()).transpose()?,
             events,
             position: Seq(position.map_err(|_| invalid("position", "must not be negative"))?),
+            checkpoint: (fields.checkpoint.as_deref())
+                .map_or(Some(Checkpoint::default()), Checkpoint::decode),
         })
     }
 }
@@ -80,27 +85,60 @@ impl Addresses {
         let Some(other) = self.other_host(&host) else {
             return Ok(TimOutbox::default());
         };
-        let Some(chat) = request.chat else {
-            return Ok(TimOutbox {
+        let lost = TimOutbox {
+            lost: Some(true),
+            ..TimOutbox::default()
+        };
+        // Handing the writes over again is safe, whereas an error would make the device give them up.
+        let Some(kept) = request.checkpoint else {
+            return Ok(lost);
+        };
+        let mut conversation = None;
+        let mut event = None;
+        let (mut outbox, is_whole) = if let Some(chat) = request.chat {
+            let scope = match &chat {
+                Chat::Peer(peer) => Address::of(peer).map(Scope::Direct),
+                Chat::Room(room) => RoomName::of(room).map(Scope::Room),
+            };
+            let scope = scope.ok_or(NetworkError::Mixed)?;
+            if !request.events.is_empty() {
+                self.take_events(&host, other, scope, request.events).await?;
+            }
+            let named = scope.conversation(address);
+            conversation = Some(named.id());
+            let ((first, lacks_state), is_whole) = try_join(
+                self.owed_to(other, named, account),
+                self.has_checkpoint(address, conversation, &kept),
+            )
+            .await?;
+            let mut outbox = TimOutbox::default();
+            if let Some(first) = first {
+                (outbox, event) = self.owed_events(address, &chat, first, request.position).await?;
+                event = event.max(kept.event.filter(|(seq, _)| *seq >= first));
+            }
+            (
+                TimOutbox {
+                    lacks_state,
+                    ..outbox
+                },
+                is_whole,
+            )
+        } else {
+            let outbox = TimOutbox {
                 lacks_state: self.is_sync_due(address).await?,
                 ..TimOutbox::default()
-            });
+            };
+            (outbox, self.has_checkpoint(address, None, &kept).await?)
         };
-        let scope = match &chat {
-            Chat::Peer(peer) => Address::of(peer).map(Scope::Direct),
-            Chat::Room(room) => RoomName::of(room).map(Scope::Room),
-        };
-        let scope = scope.ok_or(NetworkError::Mixed)?;
-        if !request.events.is_empty() {
-            self.take_events(&host, other, scope, request.events).await?;
+        if !is_whole {
+            return Ok(lost);
         }
-        let conversation = scope.conversation(address);
-        let (first, lacks_state) = self.owed_to(other, conversation, account).await?;
-        let mut outbox = match first {
-            Some(first) => self.owed_events(address, &chat, first, request.position).await?,
-            None => TimOutbox::default(),
+        let versions = if outbox.lacks_state {
+            self.state_versions(account, conversation).await?
+        } else {
+            Vec::new()
         };
-        outbox.lacks_state = lacks_state;
+        outbox.checkpoint = Checkpoint { event, versions }.encode();
         Ok(outbox)
     }
 
@@ -190,6 +228,8 @@ impl Addresses {
 
     /// Returns this host's events from `first` on. Those of other senders are included if the caller may read
     /// them, because its own depend on them. A non-member learns nothing about the rest of the log.
+    ///
+    /// Also returns the position and the `mid` of the caller's latest event among them.
     #[crate::boxed]
     async fn owed_events(
         &self,
@@ -197,7 +237,7 @@ impl Addresses {
         chat: &Chat,
         first: Seq,
         after: Seq,
-    ) -> Result<TimOutbox, Error> {
+    ) -> Result<(TimOutbox, Option<(Seq, Mid)>), Error> {
         let account = caller.account();
         let conversation = chat.conversation(&account);
         let (visibility, head) = match self.access.readable_with_head(&account, chat).await {
@@ -217,7 +257,7 @@ impl Addresses {
             first
         };
         let read = if head.is_none_or(|head| from <= head) {
-            self.read_log(conversation, from).await?
+            self.read_log(conversation, from, EVENTS_MAX as u64).await?
         } else {
             Vec::new()
         };
@@ -247,6 +287,8 @@ impl Addresses {
             }
         }
         events.truncate(own);
+        let latest =
+            (events.last()).map(|own| (Seq(own.position.cast_unsigned()), Mid(own.mid.cast_unsigned())));
         let first = match head {
             Some(_) => Some(first.0.cast_signed()),
             None => events.first().map(|event| event.position),
@@ -259,19 +301,25 @@ impl Addresses {
                 data: None,
             });
         }
-        Ok(TimOutbox {
+        let outbox = TimOutbox {
             events,
             first,
-            lacks_state: false,
-        })
+            ..TimOutbox::default()
+        };
+        Ok((outbox, latest))
     }
 
-    async fn read_log(&self, conversation: ConversationId, from: Seq) -> Result<Vec<LogEvent>, Error> {
+    pub(super) async fn read_log(
+        &self,
+        conversation: ConversationId,
+        from: Seq,
+        count: u64,
+    ) -> Result<Vec<LogEvent>, Error> {
         let databases = &self.runtime.databases;
         let range = LogRange {
             conversation,
             from,
-            to: Seq(from.0.saturating_add(EVENTS_MAX as u64 - 1)),
+            to: Seq(from.0.saturating_add(count - 1)),
         };
         let (database, _) = databases.place_slot(placement::slot(&conversation.0));
         match databases.read_logs(&database, &[range], BYTES_MAX).await?.pop() {

@@ -52,6 +52,8 @@ pub(super) struct Entry {
     changed_ms: u64,
     pub(super) events: Vec<TimOutboxEvent>,
     pub(super) repeats: Vec<Repeat>,
+    /// The host checks with it that it still has these writes.
+    pub(super) checkpoint: Option<String>,
 }
 
 impl Entry {
@@ -71,6 +73,8 @@ struct StoredLedger {
 #[serde(rename_all = "camelCase")]
 struct StoredEntry {
     changed_ms: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checkpoint: Option<String>,
     epoch: i64,
     events: Vec<Value>,
     peer: Option<String>,
@@ -92,6 +96,7 @@ impl StoredEntry {
         });
         Self {
             changed_ms: entry.changed_ms,
+            checkpoint: entry.checkpoint.clone(),
             epoch: entry.place.epoch,
             events: entry.events.iter().map(encode).collect(),
             peer,
@@ -115,6 +120,7 @@ impl StoredEntry {
             changed_ms: self.changed_ms,
             events: self.events.iter().map(decode).collect::<Option<_>>()?,
             repeats: repeats.collect::<Option<_>>()?,
+            checkpoint: self.checkpoint,
         })
     }
 }
@@ -165,6 +171,7 @@ impl Ledger {
             changed_ms: 0,
             events: Vec::new(),
             repeats: Vec::new(),
+            checkpoint: None,
         })
     }
 
@@ -173,6 +180,18 @@ impl Ledger {
         let events = self.entries.iter().flat_map(|entry| &entry.events);
         let mut bytes: usize = events.map(size).sum();
         self.change(held, |entry| {
+            // A response that another has overtaken has an older checkpoint.
+            let is_latest = entry.checkpoint == held.checkpoint;
+            if outbox.lost == Some(true) {
+                // No host has a negative epoch, so the entry is handed over.
+                if is_latest {
+                    entry.place.epoch = -now_ms.cast_signed();
+                }
+                return;
+            }
+            if is_latest || (outbox.events.last()).is_some_and(|last| last.position > entry.position()) {
+                entry.checkpoint = outbox.checkpoint;
+            }
             let is_owed = |position| outbox.first.is_some_and(|first| position >= first);
             (entry.events).retain(|event| event.position > held.position() || is_owed(event.position));
             (entry.repeats).retain(|repeat| outbox.lacks_state || !held.repeats.contains(repeat));
@@ -266,7 +285,7 @@ mod tests {
         TimOutbox {
             events: positions.into_iter().map(event).collect(),
             first,
-            lacks_state: false,
+            ..TimOutbox::default()
         }
     }
 

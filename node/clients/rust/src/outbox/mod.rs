@@ -66,6 +66,12 @@ impl Outbox {
         lock(&self.ledger).entries.clone()
     }
 
+    fn entries_at(&self, place: &Place) -> Vec<Entry> {
+        let mut entries = self.entries();
+        entries.retain(|held| held.place == *place);
+        entries
+    }
+
     /// A host has the writes, so a failed save does not fail them.
     async fn change(&self, change: impl FnOnce(&mut Ledger)) {
         let _saving = self.saving.lock().await;
@@ -117,17 +123,24 @@ impl Courier<'_> {
     /// Hands over the entries of other places, and releases those that the other host has received.
     #[tim_macros::boxed]
     pub(crate) async fn settle(&self) {
-        let outbox = &self.partner.outbox;
         let login = self.login();
-        self.hand_over(&mut *outbox.offered.lock().await).await;
-        for held in outbox.entries().iter().filter(|held| held.place == login.place) {
-            let outcome = self
-                .exchange(&login, held.chat.as_ref(), Some(i64::MAX), Vec::new())
-                .await;
-            if outcome.is_err_and(|error| is_final(&error)) {
-                // The host will never report on this entry.
-                (outbox.change(|ledger| ledger.update(held, TimOutbox::default(), 0))).await;
-            }
+        self.hand_over(&mut *self.partner.outbox.offered.lock().await)
+            .await;
+        for held in self.partner.outbox.entries_at(&login.place) {
+            self.poll(&login, &held).await;
+        }
+    }
+
+    /// Asks the host about one of its own entries.
+    #[tim_macros::boxed]
+    async fn poll(&self, login: &Login, held: &Entry) {
+        let outcome = self
+            .exchange(login, held.chat.as_ref(), Some(i64::MAX), Vec::new())
+            .await;
+        if outcome.is_err_and(|error| is_final(&error)) {
+            // The host will never report on this entry.
+            let release = |ledger: &mut Ledger| ledger.update(held, TimOutbox::default(), 0);
+            self.partner.outbox.change(release).await;
         }
     }
 
@@ -161,6 +174,11 @@ impl Courier<'_> {
         let outbox = &self.partner.outbox;
         outbox.change(|ledger| ledger.expire(wall_ms())).await;
         let login = self.login();
+        if offered.as_ref() != Some(&login) {
+            // The host may have lost writes since the last login, and they must precede new ones.
+            let own = outbox.entries_at(&login.place);
+            join_all(Vec::from_iter(own.iter().map(|held| self.poll(&login, held)))).await;
+        }
         let mut entries = outbox.entries();
         entries.retain(|held| held.place != login.place);
         join_all(Vec::from_iter(
@@ -244,6 +262,8 @@ impl Courier<'_> {
     async fn keep_request(&self, login: &Login, chat: Option<&Chat>, repeat: Repeat) {
         let add = |ledger: &mut Ledger| ledger.add(&login.place, chat, repeat, wall_ms());
         self.partner.outbox.change(add).await;
+        // For a checkpoint that covers the write. If this fails, the next poll gets one.
+        self.exchange(login, chat, Some(i64::MAX), Vec::new()).await.ok();
     }
 
     /// Sends `events`, and applies the response. `position` defaults to that of the last kept event.
@@ -256,22 +276,29 @@ impl Courier<'_> {
         events: Vec<Bytes>,
     ) -> Result<(), RequestError> {
         let outbox = &self.partner.outbox;
-        let held = lock(&outbox.ledger).held(&login.place, chat);
-        let request = TimRequest {
-            op: op::OUTBOX.to_owned(),
-            position: Some(position.unwrap_or(held.position())),
-            events: Some(events),
-            ..chat.map(|chat| chat.request(op::OUTBOX)).unwrap_or_default()
-        };
-        let response = self.client.call_directly(request).await;
-        if self.login() != *login {
-            return Err(RequestError::Disconnected);
+        loop {
+            let held = lock(&outbox.ledger).held(&login.place, chat);
+            let request = TimRequest {
+                op: op::OUTBOX.to_owned(),
+                position: Some(position.unwrap_or(held.position())),
+                events: Some(events.clone()),
+                checkpoint: held.checkpoint.clone(),
+                ..chat.map(|chat| chat.request(op::OUTBOX)).unwrap_or_default()
+            };
+            let response = self.client.call_directly(request).await;
+            if self.login() != *login {
+                return Err(RequestError::Disconnected);
+            }
+            let owed = response?.outbox.unwrap_or_default();
+            // The next request then starts a new entry, which has no checkpoint.
+            let is_lost = owed.lost == Some(true) && held.checkpoint.is_some();
+            outbox
+                .change(|ledger| ledger.update(&held, owed, wall_ms()))
+                .await;
+            if !is_lost {
+                return Ok(());
+            }
         }
-        let owed = response?.outbox.unwrap_or_default();
-        outbox
-            .change(|ledger| ledger.update(&held, owed, wall_ms()))
-            .await;
-        Ok(())
     }
 }
 

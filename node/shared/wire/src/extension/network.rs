@@ -71,6 +71,10 @@ wire_struct! {
         /// Whether it lacks a change of the caller's read position or preferences in the conversation.
         /// Without a conversation, a change of the profile or the devices.
         required 3 "lacksState" lacks_state: bool,
+        /// Names the writes that the other host lacks, for the next request. It is opaque.
+        optional 4 "checkpoint" checkpoint: String,
+        /// This host has lost a write of the request's `checkpoint`. The other fields are then meaningless.
+        optional 5 "lost" lost: bool,
     }
 }
 
