@@ -396,12 +396,14 @@ impl Session<'_> {
         let greeting = if self.address.is_some() { "" } else { "hello" };
         // Without a connection, the timer or the next reconnect repeats the request.
         let sent = self.client.add_friend(&self.peer_node, greeting).await;
-        self.set_asked(sent.is_ok());
+        let is_stored = sent.is_ok() && self.address.is_some() && self.has_friend_request().await;
+        self.set_asked(sent.is_ok(), is_stored);
     }
 
-    fn set_asked(&mut self, has_asked: bool) {
+    fn set_asked(&mut self, has_asked: bool, is_answered: bool) {
         if let Some(address) = &mut self.address {
             address.has_asked = has_asked;
+            address.is_answered = is_answered;
         }
     }
 

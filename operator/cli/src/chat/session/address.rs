@@ -20,6 +20,9 @@ pub(super) struct AddressChat {
     pub(super) peer_hosts: usize,
     /// The friend request is stored or under way. A repetition would be a new event on every host.
     pub(super) has_asked: bool,
+    /// A host has stored or refused it. Repeating it after a reconnect would reveal the peer's block, or lift
+    /// the user's own.
+    pub(super) is_answered: bool,
 }
 
 pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatArguments) -> Outcome {
@@ -69,6 +72,7 @@ pub(in crate::chat) async fn run(terminal: &Terminal, global: &Global, arguments
             hosts,
             peer_hosts,
             has_asked: false,
+            is_answered: false,
         }),
     };
     Session::start(terminal, &place, start).await

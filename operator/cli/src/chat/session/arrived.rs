@@ -54,7 +54,9 @@ impl Session<'_> {
                     self.transcript.release();
                     self.client.request_offline().await.ok();
                     // Requests of the lost connection get no acknowledgement.
-                    self.set_asked(false);
+                    if let Some(address) = &mut self.address {
+                        address.has_asked = address.is_answered;
+                    }
                     self.is_changing_password = false;
                     self.selection.give_up();
                     if let Some(keys) = &mut self.keys {
@@ -284,8 +286,8 @@ impl Session<'_> {
             .code
             .and_then(ErrorCode::from_number)
             .is_some_and(ErrorCode::is_temporary);
-        if operation == Some(business::ADD_ROSTER) && is_temporary {
-            self.set_asked(false);
+        if operation == Some(business::ADD_ROSTER) {
+            self.set_asked(!is_temporary, !is_temporary);
         }
         match error.code.and_then(ErrorCode::from_number) {
             // Already friends.

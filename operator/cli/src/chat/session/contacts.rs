@@ -5,12 +5,16 @@ use super::address::abbreviate;
 use super::selection::Selection;
 use crate::chat::command::ContactLine;
 use crate::chat::network;
+use std::time::Duration;
 use tim_client::encryption::Error;
 use tim_client::messenger::ConversationList;
 use tim_client::network::read_address;
 use tim_client::wire::extension::contact;
 
 pub(super) const NO_PEER: &str = "no conversation is selected; use /chat ACCOUNT, /room join ID or /requests";
+
+/// The chat shows nothing while it waits for the list.
+const LIST_WAIT_MAX: Duration = Duration::from_secs(5);
 
 impl Session<'_> {
     pub(super) fn has_peer(&self) -> bool {
@@ -50,6 +54,12 @@ impl Session<'_> {
     async fn is_any_of(&self, account: &str, states: &[&str]) -> Result<bool, Error> {
         let mut contacts = self.contacts().await?.into_iter();
         Ok(contacts.any(|(peer, state)| peer == account && states.contains(&state.as_str())))
+    }
+
+    /// Returns whether the list shows the own request to the peer. A host does not acknowledge one.
+    pub(super) async fn has_friend_request(&self) -> bool {
+        let listed = self.is_any_of(&self.peer_node, &[contact::FRIEND, contact::OUTGOING]);
+        matches!(tokio::time::timeout(LIST_WAIT_MAX, listed).await, Ok(Ok(true)))
     }
 
     async fn list_requests(&self) -> Result<(), Error> {
