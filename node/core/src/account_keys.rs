@@ -1,9 +1,13 @@
 //! An account's end-to-end encryption keys: a public record and an encrypted vault, which nodes store without
 //! parsing.
 
+mod history;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
+
+pub use history::{DISPLACED_MAX, DisplacedKeys, KeyHistory};
 
 /// The maximum size of a record in bytes.
 pub const RECORD_BYTES_MAX: usize = 16 << 10;
@@ -47,8 +51,12 @@ impl KeysVersion {
     /// data centre.
     #[must_use]
     pub fn token(&self) -> String {
+        format!("{:032x}", self.id())
+    }
+
+    fn id(&self) -> u128 {
         let hashes = [self.record_hash.to_be_bytes(), self.vault_hash.to_be_bytes()];
-        format!("{:032x}", xxh3_128(hashes.as_flattened()))
+        xxh3_128(hashes.as_flattened())
     }
 
     /// Returns the generation.
@@ -67,8 +75,8 @@ impl KeysVersion {
     }
 }
 
-/// An account's keys. A merge keeps the greater of two values whole, because the record commits to the
-/// vault's key.
+/// An account's keys. A [merge](Self::merge) takes the greater of two values whole, because the record
+/// commits to the vault's key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AccountKeys {
     pub version: KeysVersion,
@@ -76,6 +84,9 @@ pub struct AccountKeys {
     pub record: Bytes,
     /// The encrypted private state.
     pub vault: Bytes,
+    /// It is sent beside the account's record, because 0.8.0 rejects a longer one.
+    #[serde(skip)]
+    pub history: KeyHistory,
 }
 
 impl std::fmt::Debug for AccountKeys {
@@ -101,6 +112,8 @@ pub struct KeysUpdate {
     pub vault: Bytes,
     /// Whether the account's encrypted conversations need new key epochs.
     pub rekey: bool,
+    /// The tokens of the [displaced keys](KeyHistory::displaced) that the vault includes.
+    pub merged: Vec<String>,
 }
 
 /// The keys have changed since the update's token was issued.
@@ -150,6 +163,7 @@ mod tests {
             record: record.into(),
             vault: vault.into(),
             rekey,
+            merged: Vec::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! One device of one account: its state, and the requests that keep it in step with the server.
 
 mod contacts;
+mod displaced;
 mod identity;
 mod late_grants;
 mod lost_removal;
@@ -94,6 +95,8 @@ struct Stored {
     record: Vec<u8>,
     vault: Vec<u8>,
     token: String,
+    /// The tokens of the keys that have lost to a concurrent write.
+    displaced: Vec<String>,
 }
 
 /// The account's keys, verified and decrypted by a current device.
@@ -183,8 +186,10 @@ impl<H: Host> Device<H> {
             if self.state.must_sign_lists {
                 self.sign_lists_again(own.signer).await?;
             }
+            let key_of = |record: &Record| record.commits_to(&own.vault_key).then(|| own.vault_key.clone());
+            let merged = Box::pin(self.merge_displaced(&own.stored, key_of)).await?;
             let checked = self.check_conversations(&own).await;
-            match self.upload_vault(&own).await {
+            match self.upload_vault(&own, &merged).await {
                 Err(error) if error.is_conflict() => {}
                 result => return result.map(|()| checked),
             }
@@ -192,8 +197,8 @@ impl<H: Host> Device<H> {
         Err(Error::Contended)
     }
 
-    /// Uploads the vault if this device knows something that the server's copy lacks.
-    async fn upload_vault(&self, own: &Own) -> Result<(), Error> {
+    /// Uploads the vault if this device has `merged` displaced ones, or knows something that it lacks.
+    async fn upload_vault(&self, own: &Own, merged: &[String]) -> Result<(), Error> {
         let mut vault = own.vault.clone();
         if self.state.vault.is_superseded(&own.record) {
             // The removed device can open this vault, so it gets nothing but the removal.
@@ -202,12 +207,13 @@ impl<H: Host> Device<H> {
             vault.merge(&self.state.vault);
         }
         vault.shrink(&self.account);
-        if vault != own.vault {
+        if vault != own.vault || !merged.is_empty() {
             let request = Request::PutKeys {
                 record: Bytes(own.stored.record.clone()),
                 vault: Bytes(vault.encrypt(&own.vault_key, &own.record, &self.olm)?),
                 token: Some(&own.stored.token),
                 rekey: false,
+                merged,
             };
             self.call(&request).await?;
         }
@@ -295,7 +301,12 @@ impl<H: Host> Device<H> {
     }
 
     async fn fetch_keys(&self) -> Result<Option<Stored>, Error> {
-        let response = self.call(&Request::Keys).await?;
+        self.fetch_keys_of(None).await
+    }
+
+    /// With a token, it reads displaced keys.
+    async fn fetch_keys_of(&self, token: Option<&str>) -> Result<Option<Stored>, Error> {
+        let response = self.call(&Request::Keys { token }).await?;
         let Some(signed) = response.records.unwrap_or_default().pop() else {
             return Ok(None);
         };
@@ -304,6 +315,7 @@ impl<H: Host> Device<H> {
             record: signed.record.0,
             vault: response.vault.unwrap_or_default().0,
             token,
+            displaced: response.displaced.unwrap_or_default(),
         }))
     }
 

@@ -27,13 +27,19 @@ pub trait Host {
 #[derive(Serialize)]
 #[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum Request<'a> {
-    Keys,
+    Keys {
+        /// Selects displaced keys.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        token: Option<&'a str>,
+    },
     PutKeys {
         record: Bytes,
         vault: Bytes,
         #[serde(skip_serializing_if = "Option::is_none")]
         token: Option<&'a str>,
         rekey: bool,
+        #[serde(skip_serializing_if = "<[String]>::is_empty")]
+        merged: &'a [String],
     },
     Records {
         accounts: &'a [String],
@@ -118,6 +124,7 @@ pub(crate) struct Response {
     pub token: Option<String>,
     pub records: Option<Vec<SignedRecord>>,
     pub vault: Option<Bytes>,
+    pub displaced: Option<Vec<String>>,
     pub epoch: Option<String>,
     pub members: Option<Vec<String>>,
     pub member_list: Option<Bytes>,

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::registration::Claim;
-use crate::account_keys::AccountKeys;
+use crate::account_keys::{AccountKeys, KeyHistory};
 use crate::conversation::SentMessages;
 use crate::device::DeviceList;
 use crate::device::credential::{AccessVersion, Credentials};
@@ -328,7 +328,10 @@ impl LiveAccount {
             profile,
             classes: &self.classes | &other.classes,
             devices: self.devices.merge(&other.devices),
-            keys: self.keys.as_ref().max(other.keys.as_ref()).cloned(),
+            keys: match (&self.keys, &other.keys) {
+                (Some(ours), Some(theirs)) => Some(Box::new(ours.merge(theirs))),
+                (ours, theirs) => ours.as_ref().or(theirs.as_ref()).cloned(),
+            },
             name,
             domain: domain.clone(),
             provenance: self.provenance.max(other.provenance),
@@ -402,6 +405,15 @@ impl AccountRecord {
         self
     }
 
+    /// Returns the record with this history, if it has keys.
+    #[must_use]
+    pub fn with_key_history(mut self, history: KeyHistory) -> Self {
+        if let AccountState::Live(LiveAccount { keys: Some(keys), .. }) = &mut self.state {
+            keys.history = history;
+        }
+        self
+    }
+
     /// Returns the account unless it is deleted.
     #[must_use]
     pub fn live(&self) -> Option<&LiveAccount> {
@@ -467,8 +479,24 @@ impl AccountRecord {
         postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
     }
 
+    /// Encodes the history of the keys, which [`Self::encode`] leaves out.
+    #[must_use]
+    pub fn encode_key_history(&self) -> Vec<u8> {
+        self.keys().map(|keys| keys.history.encode()).unwrap_or_default()
+    }
+
+    /// Decodes the results of [`Self::encode`] and [`Self::encode_key_history`].
+    ///
+    /// # Errors
+    /// As for [`Self::decode`].
+    pub fn decode_with_key_history(bytes: &[u8], history: &[u8]) -> Result<Self, MalformedRecord> {
+        let history = KeyHistory::decode(history).ok_or(MalformedRecord("invalid key history"))?;
+        Ok(Self::decode(bytes)?.with_key_history(history))
+    }
+
     /// Encodes the fields that 0.2.0 lacks: the name binding, the devices' credentials and the domain, which
-    /// 0.3.0 ignores. Sign-ons and the provenance come last. The result is empty if there are none.
+    /// 0.3.0 ignores. Sign-ons, the provenance and the history of the keys come last. The result is empty if
+    /// there are none.
     #[must_use]
     pub fn encode_additions(&self) -> Vec<u8> {
         let Some(account) = self.live() else {
@@ -476,7 +504,8 @@ impl AccountRecord {
         };
         let older = (account.name, &account.devices.credentials);
         let sign_ons = &account.devices.sign_ons;
-        let has_provenance = account.provenance != Provenance::Unknown;
+        let history = self.encode_key_history();
+        let has_provenance = account.provenance != Provenance::Unknown || !history.is_empty();
         if has_provenance || !sign_ons.is_empty() {
             let domain = account.domain.as_deref();
             let fields = (older, domain.unwrap_or_default(), domain.is_some(), sign_ons);
@@ -485,7 +514,7 @@ impl AccountRecord {
             } else {
                 postcard::to_extend(&fields, Vec::new())
             };
-            return encoded.unwrap_or_default();
+            return [encoded.unwrap_or_default(), history].concat();
         }
         match &account.domain {
             Some(domain) => postcard::to_extend(&(older, domain), Vec::new()).unwrap_or_default(),
@@ -514,7 +543,11 @@ impl AccountRecord {
                     rest => postcard::take_from_bytes::<(bool, SignOns)>(rest).map_err(|_| invalid)?,
                 };
                 if !rest.is_empty() {
-                    account.provenance = postcard::from_bytes(rest).map_err(|_| invalid)?;
+                    let (provenance, rest) = postcard::take_from_bytes(rest).map_err(|_| invalid)?;
+                    account.provenance = provenance;
+                    if let Some(keys) = &mut account.keys {
+                        keys.history = KeyHistory::decode(rest).ok_or(invalid)?;
+                    }
                 }
                 account.domain = has_domain.then_some(domain);
                 account.devices.sign_ons = sign_ons;

@@ -53,6 +53,7 @@ async fn remove_keys(runtime: &Runtime, id: &AccountId) -> Result<(), Error> {
         record: Bytes::new(),
         vault: Bytes::new(),
         rekey: true,
+        merged: Vec::new(),
     };
     match runtime.databases.put_account_keys(id, &removal).await? {
         PutKeys::Stored { .. } | PutKeys::NoAccount => Ok(()),

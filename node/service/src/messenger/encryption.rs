@@ -30,7 +30,8 @@ use tim_wire::{Encoding, WireStruct};
 const RESPONSE_OVERHEAD_BYTES: usize = 96;
 
 pub(super) enum Request {
-    Keys,
+    /// With a token, it selects displaced keys.
+    Keys(Option<String>),
     PutKeys(KeysUpdate),
     Records(Vec<AccountId>),
     Encrypt(Chat),
@@ -50,7 +51,8 @@ pub(super) enum Request {
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
-        declare(op::KEYS, Exclusive, NoBots, Fetchable, NoSuchRoom, NoContent).decode(|_| Ok(Self::Keys)),
+        declare(op::KEYS, Exclusive, NoBots, Fetchable, NoSuchRoom, NoContent)
+            .decode(|fields| Ok(Self::Keys(fields.token.clone().filter(|token| !token.is_empty())))),
         declare(
             op::PUT_KEYS,
             Exclusive,
@@ -110,7 +112,7 @@ impl Handler for Request {
         let account = &principal.account;
         let mut response = TimResponse::default();
         match self {
-            Self::Keys => response = own_keys(&service.runtime.databases, account).await?,
+            Self::Keys(token) => response = own_keys(&service.runtime.databases, account, token).await?,
             Self::PutKeys(update) => response.token = Some(service.put_keys(account, &update).await?),
             Self::Records(accounts) => {
                 let accounts = service.access.accounts_for(account, accounts).await?;
@@ -350,14 +352,26 @@ impl Service {
     }
 }
 
-/// Returns the caller's record and vault, and the token for replacing them.
-async fn own_keys(databases: &Databases, account: &AccountId) -> Reply {
+/// Returns the caller's record and vault, and the token for replacing them. With the token of displaced keys,
+/// it returns those instead, so that no response holds two vaults.
+async fn own_keys(databases: &Databases, account: &AccountId, wanted: Option<String>) -> Reply {
     let keys = databases.account_keys(account).await?;
-    let records = keys.iter().map(|keys| key_record(account, keys.record.clone()));
+    let mut displaced = keys.iter().flat_map(|keys| keys.history.displaced());
+    let tokens = Vec::from_iter(displaced.clone().map(|keys| keys.version.token()));
+    let selected = match wanted {
+        Some(token) => displaced
+            .find(|keys| keys.version.token() == token)
+            .map(|keys| (keys.version, &keys.record, &keys.vault)),
+        None => keys
+            .as_ref()
+            .map(|keys| (keys.version, &keys.record, &keys.vault)),
+    };
+    let record = selected.map(|(_, record, _)| key_record(account, record.clone()));
     Ok(TimResponse {
-        records: Some(records.collect()),
-        token: keys.as_ref().map(|keys| keys.version.token()),
-        vault: keys.map(|keys| keys.vault),
+        records: Some(Vec::from_iter(record)),
+        token: selected.map(|(version, ..)| version.token()),
+        vault: selected.map(|(.., vault)| vault.clone()),
+        displaced: Some(tokens).filter(|tokens| !tokens.is_empty()),
         ..TimResponse::default()
     })
 }

@@ -1667,6 +1667,9 @@ pub struct SyncAccountRequest {
     /// Set by the address's home if its standby is to wake the devices during an outage.
     #[prost(message, optional, tag = "20")]
     pub push: ::core::option::Option<PushDelegation>,
+    /// The keys that `account` has replaced or displaced. They need feature level 8.
+    #[prost(bytes = "bytes", tag = "21")]
+    pub key_history: ::prost::bytes::Bytes,
 }
 /// What a standby needs to send push notifications in place of the address's home.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1766,6 +1769,9 @@ pub struct SyncAccountResponse {
     /// The callee's standby has no complete copy yet, so a former standby should keep its own.
     #[prost(bool, tag = "21")]
     pub awaits_standby: bool,
+    /// The keys that `account` has replaced or displaced. They need feature level 8.
+    #[prost(bytes = "bytes", tag = "22")]
+    pub key_history: ::prost::bytes::Bytes,
 }
 /// Nested message and enum types in `SyncAccountResponse`.
 pub mod sync_account_response {

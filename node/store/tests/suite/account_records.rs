@@ -461,6 +461,7 @@ impl Site {
             record: record.into(),
             vault: vec![7; 1 << 20].into(),
             rekey,
+            merged: Vec::new(),
         };
         account::put_keys(&self.database, EPOCH, &alice(), &update)
             .await

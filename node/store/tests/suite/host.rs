@@ -198,6 +198,7 @@ async fn cached_key_record_never_replaces_real_keys(engine: Engine) {
         record: Bytes::from("own"),
         vault: Bytes::from("vault"),
         rekey: false,
+        merged: Vec::new(),
     };
     let stored = account::put_keys(&database, EPOCH, &id, &update).await.unwrap();
     assert!(matches!(stored, PutKeys::Stored { .. }));

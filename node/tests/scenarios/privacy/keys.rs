@@ -490,6 +490,7 @@ async fn interrupted_rekey_is_finished(cluster: &TestCluster, user: &mut User) {
         record: "interrupted".into(),
         vault: "vault".into(),
         rekey: true,
+        merged: Vec::new(),
     };
     let (database, fence) = Databases::of(cluster).await.at(id.as_bytes());
     account::put_keys(&database, fence, &id, &update).await.unwrap();

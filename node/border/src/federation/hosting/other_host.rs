@@ -139,10 +139,12 @@ impl Attempt<'_> {
     ) -> Result<SyncAccountRequest, Retry> {
         let addresses = &self.federation.service.addresses;
         let account = addresses.shared_account(&self.address).await?;
+        let account = account.ok_or("the address has no account")?;
         let standby = addresses.confirmation(host).await?;
         Ok(SyncAccountRequest {
             record: host.record.bytes().clone(),
-            account: account.ok_or("the address has no account")?.encode().into(),
+            account: account.encode().into(),
+            key_history: account.encode_key_history().into(),
             wants_conversations,
             standby,
             is_guest: host.guest().is_some(),
@@ -198,7 +200,7 @@ impl Attempt<'_> {
             .note_standby_epoch(host, response.rewind_epoch)
             .await?;
         if !response.account.is_empty() {
-            let theirs = AccountRecord::decode(&response.account)?;
+            let theirs = AccountRecord::decode_with_key_history(&response.account, &response.key_history)?;
             service
                 .addresses
                 .merge_shared_account(&self.address, theirs)

@@ -98,7 +98,8 @@ impl Hosting for Handler {
                 let observed = service.addresses.observe_other_host(&host, peer, (None, false));
                 observed.await.map_err(Error::Storage)?;
             }
-            let theirs = AccountRecord::decode(&request.account).map_err(invalid)?;
+            let theirs = AccountRecord::decode_with_key_history(&request.account, &request.key_history);
+            let theirs = theirs.map_err(invalid)?;
             let synced = self.sync(&host, theirs, request.wants_conversations, &mut response);
             synced.await.map_err(Error::Storage)?;
             if let Some(push) = request.push.filter(|_| response.state() != State::None) {
@@ -113,7 +114,9 @@ impl Hosting for Handler {
                     .await
                     .map_err(files::retry_later)?;
             }
-            let bytes = response.account.len() + response.conversations.len() * NAME_BYTES;
+            let bytes = response.account.len()
+                + response.key_history.len()
+                + response.conversations.len() * NAME_BYTES;
             network.charge(peer, 0, bytes).await;
         }
         Ok(Response::new(response))
@@ -228,6 +231,7 @@ impl Handler {
             .filter(|ours| *ours != theirs)
         {
             response.account = ours.encode().into();
+            response.key_history = ours.encode_key_history().into();
         }
         if wants_conversations {
             response.conversations = self.conversations(address).await?;

@@ -298,6 +298,8 @@ impl<H: Host> Device<H> {
                 .await?
                 .ok_or(Error::NotReady(Status::NotSetUp))?;
             let mut record = self.unlock(key, &stored)?;
+            // After a removal, only their readers could be trusted.
+            Box::pin(self.merge_displaced(&stored, |other| Some(key.vault_key(other.salt)))).await?;
             let leaving = self.leaving_devices(&record, remove).await?;
             let unlisted = self.unlisted_devices(&record, remove);
             let rotate =
@@ -449,6 +451,7 @@ impl<H: Host> Device<H> {
             vault: Bytes(vault.encrypt(&vault_key, &record, &self.olm)?),
             token,
             rekey,
+            merged: &[],
         };
 
         // If the response is lost, `sync` finishes from the saved state.

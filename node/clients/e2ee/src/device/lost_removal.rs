@@ -27,7 +27,7 @@ impl<H: Host> Device<H> {
     pub(super) async fn repeat_removal(&mut self, own: Option<Own>) -> Result<Own, Error> {
         let Some((key, _)) = self.held_key.clone() else {
             if let Some(own) = own {
-                self.upload_vault(&own).await.ok();
+                self.upload_vault(&own, &[]).await.ok();
             }
             return Err(Error::RemovalLost(self.account.clone()));
         };

@@ -76,6 +76,7 @@ impl<H: Host> Device<H> {
             vault: Bytes(vault.encrypt(&vault_key, &saved, &self.olm)?),
             token: found.map(|(stored, _)| stored.token.as_str()),
             rekey: found.is_some_and(|(_, record)| record.reader != saved.reader),
+            merged: &[],
         };
         self.call(&request).await?;
         if let Some((_, record)) = found {
@@ -84,7 +85,7 @@ impl<H: Host> Device<H> {
         Ok(true)
     }
 
-    fn has_reader_of(&self, record: &Record) -> bool {
+    pub(super) fn has_reader_of(&self, record: &Record) -> bool {
         self.state
             .vault
             .readers

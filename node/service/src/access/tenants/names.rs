@@ -154,6 +154,7 @@ pub(in crate::access) fn of_request(
         settings: _,
         events: _,
         position: _,
+        checkpoint: _,
         // Mailboxes belong to no account.
         mailbox: _,
         // A mention reaches only a reader of the message.
@@ -175,6 +176,7 @@ pub(in crate::access) fn of_request(
         record: _,
         vault: _,
         rekey: _,
+        merged: _,
         epoch: _,
         session: _,
         header: _,

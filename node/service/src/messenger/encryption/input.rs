@@ -4,7 +4,7 @@ use crate::error::Error;
 use crate::fields::{Fields, invalid, required};
 use crate::tim;
 use bytes::Bytes;
-use tim_core::account_keys::{KeysUpdate, RECORD_BYTES_MAX, VAULT_BYTES_MAX};
+use tim_core::account_keys::{DISPLACED_MAX, KeysUpdate, RECORD_BYTES_MAX, VAULT_BYTES_MAX};
 use tim_core::conversation::{
     Grants, MAX_BOX_BYTES, MAX_BOXES, MAX_HEADER_BYTES, MAX_MEMBER_LIST_BYTES, MAX_SESSION_BYTES, MemberList,
 };
@@ -21,6 +21,10 @@ pub(super) fn keys_update(fields: &Fields<'_>) -> Result<KeysUpdate, Error> {
         record: bytes(fields.record.as_ref(), "record", RECORD_BYTES_MAX)?,
         vault: bytes(fields.vault.as_ref(), "vault", VAULT_BYTES_MAX)?,
         rekey: fields.rekey.unwrap_or(false),
+        merged: match fields.merged.as_deref() {
+            None | Some([]) => Vec::new(),
+            merged => items(merged, "merged", DISPLACED_MAX)?.to_vec(),
+        },
     })
 }
 

@@ -27,7 +27,8 @@ wire_struct! {
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
         /// `conversations`, `invitations`, `receipts`, `mentions` and searches: the token from the previous
-        /// response. `putKeys`: the token from `keys`. `joinByLink`, `previewLink`: that from `createLink`.
+        /// response. `putKeys`: the token from `keys`. `keys`: one of its `displaced`. `joinByLink`,
+        /// `previewLink`: that from `createLink`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is
         /// pinned.
@@ -136,6 +137,10 @@ wire_struct! {
         optional 71 "position" position: i64,
         /// `preferences`: whether the conversation is marked as unread.
         optional 72 "markedUnread" marked_unread: bool,
+        /// `outbox`: the `checkpoint` of the latest response for the same conversation.
+        optional 73 "checkpoint" checkpoint: String,
+        /// `putKeys`: those of `displaced` whose vaults the new one includes.
+        optional 74 "merged" merged: Vec<String>,
     }
 }
 

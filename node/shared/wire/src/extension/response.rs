@@ -99,6 +99,8 @@ wire_struct! {
         optional 51 "settings" settings: String,
         /// `outbox`: the writes that the address's other host lacks.
         optional 70 "outbox" outbox: TimOutbox,
+        /// `keys`: the tokens of up to 4 records and vaults that have lost to a concurrent write.
+        optional 71 "displaced" displaced: Vec<String>,
     }
 }
 

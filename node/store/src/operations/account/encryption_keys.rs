@@ -1,15 +1,17 @@
 //! An account's end-to-end encryption keys: one row in its partition. Writers lock the account's row first.
 //!
 //! An empty record, which no client can store, marks removed keys. Only replication reads it.
+//! The history of the keys follows the vault in its column, and its length is the last field of `sealed`.
 
 use bytes::Bytes;
-use tim_core::account_keys::{AccountKeys, KeyGeneration, KeysUpdate, KeysVersion};
+use tim_core::account_keys::{AccountKeys, KeyGeneration, KeyHistory, KeysUpdate, KeysVersion};
 use tim_core::id::{AccountId, Epoch};
 use tim_core::placement;
 
 use super::record::owe;
 use crate::sql::admit::Admitted;
 use crate::sql::column::{Flag, KeyedId, RowSlot, Sealed};
+use crate::sql::contents::Fields;
 use crate::sql::entity::{self, ACCOUNT_KEYS};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -126,6 +128,7 @@ pub async fn cache_key_record(
                     version: KeysVersion::CACHED,
                     record: record.clone(),
                     vault: Bytes::new(),
+                    history: KeyHistory::default(),
                 };
                 let version = before.map_or(1, |row| row.version + 1);
                 write_keys(transaction, id, &keys, false, version).await?;
@@ -226,6 +229,10 @@ pub(super) async fn write_merged_keys(
     write_keys(transaction, id, keys, rekey_pending, version).await
 }
 
+pub(super) fn keeps_history(database: &Database) -> bool {
+    database.features().level() >= KeyHistory::LEVEL
+}
+
 async fn put_keys_in(
     transaction: &mut Transaction,
     id: &AccountId,
@@ -249,12 +256,9 @@ async fn put_keys_in(
     let mut rekey_pending = before.as_ref().is_some_and(|row| row.rekey_pending);
     if current != Some(version) {
         rekey_pending |= update.rekey;
-        let keys = AccountKeys {
-            version,
-            record: update.record,
-            vault: update.vault,
-        };
-        let row_version = before.map_or(1, |row| row.version + 1);
+        let row_version = before.as_ref().map_or(1, |row| row.version + 1);
+        let replaced = before.map(|row| row.keys).filter(|_| current.is_some());
+        let keys = AccountKeys::updated(replaced, update, version);
         write_keys(transaction, id, &keys, rekey_pending, row_version).await?;
         owe(transaction, id, None).await?;
     }
@@ -278,11 +282,19 @@ async fn keys_row(
     else {
         return Ok(None);
     };
+    let undecodable = || database.undecodable(&ACCOUNT_KEYS);
+    let plain = database.open_sealed(place("sealed", &[&key]), row.sealed)?;
+    let mut fields = Fields(&plain);
+    let (_, version): (AccountId, KeysVersion) = fields.required().map_err(|_| undecodable())?;
+    let history_bytes: usize = fields.added().map_err(|_| undecodable())?;
+    let mut vault = key_bytes(database, "vault", &key, row.vault)?;
+    let history = vault.split_off(vault.len().checked_sub(history_bytes).ok_or_else(undecodable)?);
     Ok(Some(KeysRow {
         keys: AccountKeys {
-            version: keys_version(database, &key, row.sealed)?.1,
+            version,
             record: key_bytes(database, "record", &key, row.record)?,
-            vault: key_bytes(database, "vault", &key, row.vault)?,
+            vault,
+            history: KeyHistory::decode(&history).ok_or_else(undecodable)?,
         },
         rekey_pending: row.pending.0,
         version: row.version,
@@ -296,18 +308,25 @@ async fn write_keys(
     rekey_pending: bool,
     version: i64,
 ) -> Result<(), StoreError> {
-    let key = transaction.database.keys().account(id);
+    let database = &transaction.database;
+    let key = database.keys().account(id);
+    let history = if keeps_history(database) {
+        keys.history.encode()
+    } else {
+        Vec::new()
+    };
+    let sealed = match history.len() {
+        0 => database.encrypt(place("sealed", &[&key]), &(id, keys.version))?,
+        bytes => database.encrypt(place("sealed", &[&key]), &(id, keys.version, bytes))?,
+    };
+    let vault = [&keys.vault[..], &history[..]].concat();
     let row = entity::AccountKeys {
         slot: RowSlot(placement::slot(id.as_bytes())),
         account: KeyedId(key),
         pending: Flag(rekey_pending),
-        sealed: transaction
-            .database
-            .encrypt(place("sealed", &[&key]), &(id, keys.version))?,
-        record: transaction
-            .database
-            .seal(place("record", &[&key]), &keys.record)?,
-        vault: transaction.database.seal(place("vault", &[&key]), &keys.vault)?,
+        sealed,
+        record: database.seal(place("record", &[&key]), &keys.record)?,
+        vault: database.seal(place("vault", &[&key]), &vault)?,
         version,
     };
     transaction.upsert(vec![row]).await

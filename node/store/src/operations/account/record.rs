@@ -4,6 +4,7 @@
 //! lock the account's row first. The row of a deleted account holds an encrypted tombstone in place of the
 //! profile, followed by its domain.
 
+use tim_core::account_keys::KeyHistory;
 use tim_core::border::account::{AccountRecord, AccountState, CredentialChange, LiveAccount, Stamps, Writer};
 use tim_core::conversation::SentMessages;
 use tim_core::id::{AccountId, DataCenterNumber, Epoch, Slot};
@@ -11,7 +12,7 @@ use tim_core::placement;
 
 use super::delete::begin_deletion_in;
 use super::domains::stored_domain;
-use super::encryption_keys::{keys_in, write_merged_keys};
+use super::encryption_keys::{keeps_history, keys_in, write_merged_keys};
 use super::votes::erase_vote;
 use crate::sql::admit::Admitted;
 use crate::sql::column::{KeyedId, RowSlot, Sealed};
@@ -104,7 +105,10 @@ pub async fn records(
                     found => Ok(found?.map(|(record, _)| record)),
                 });
                 if let Some(Ok(Some(record))) = records.last() {
-                    vault_bytes += record.keys().map_or(0, |keys| keys.vault.len());
+                    let keys = record.keys();
+                    let displaced = keys.iter().flat_map(|keys| keys.history.displaced());
+                    vault_bytes += keys.map_or(0, |keys| keys.vault.len());
+                    vault_bytes += displaced.map(|keys| keys.vault.len()).sum::<usize>();
                 }
                 if vault_bytes > VAULT_BYTES_PER_READ {
                     break;
@@ -427,11 +431,21 @@ async fn merge_in(
     let (before, stored) = record_in(transaction, &record.id, transaction.row_lock())
         .await?
         .unzip();
-    let after = match (&before, local_writer(&transaction.database)) {
+    // A history that is not stored would count as a change at every merge.
+    let has_history = keeps_history(&transaction.database);
+    let storable = |record: AccountRecord| {
+        if has_history {
+            record
+        } else {
+            record.with_key_history(KeyHistory::default())
+        }
+    };
+    let record = &storable(record.clone());
+    let after = storable(match (&before, local_writer(&transaction.database)) {
         (Some(before), Some(writer)) => before.merge_as(record, writer),
         (Some(before), None) => before.merge(record),
         (None, _) => record.clone(),
-    };
+    });
     let informed = (after == *record).then_some(from);
     match &after.state {
         _ if before.as_ref() == Some(&after) => {

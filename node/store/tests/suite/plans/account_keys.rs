@@ -11,6 +11,7 @@ fn update(token: Option<String>) -> KeysUpdate {
         token,
         record: vec![1; 1_000].into(),
         vault: vec![2; 2_000].into(),
+        merged: Vec::new(),
     }
 }
 

@@ -14,6 +14,7 @@ fn update() -> KeysUpdate {
         record: "record".into(),
         vault: "vault".into(),
         rekey: true,
+        merged: Vec::new(),
     }
 }
 

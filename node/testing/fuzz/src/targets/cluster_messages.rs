@@ -1,6 +1,7 @@
 //! Shipments, comparisons, signals and accounts from other clusters, chosen by the first byte. Every
 //! signature counts as valid.
 
+use tim_core::account_keys::KeyHistory;
 use tim_core::border::account::{AccountRecord, AccountState, LiveAccount};
 use tim_federation::{Arrival, ClusterId, Network, Rules};
 use tim_peer::federation::{is_ciphertext, receive};
@@ -40,6 +41,9 @@ fn decode<M: Bounded>(bytes: &[u8]) -> M {
 
 /// An address's other host must not be able to change more than profile, devices and keys.
 fn account(bytes: &[u8]) {
+    if let Some(history) = KeyHistory::decode(bytes) {
+        assert_eq!(KeyHistory::decode(&history.encode()), Some(history));
+    }
     let Ok(AccountRecord {
         id,
         state: AccountState::Live(theirs),

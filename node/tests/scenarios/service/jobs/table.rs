@@ -342,6 +342,7 @@ async fn key_epochs(kind: Kind) -> Case {
         record: "record".into(),
         vault: "vault".into(),
         rekey: true,
+        merged: Vec::new(),
     };
     for user in world.users().await {
         world
