@@ -25,8 +25,7 @@ pub(crate) const KEY_BYTES: usize = 32;
 /// Version 2 has the search index, and copies of the queued files.
 const VERSION: i64 = 2;
 /// The journal is truncated and deleted content is overwritten, so that an erased message leaves both files.
-const SETTINGS: &str =
-    "PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA secure_delete = ON;";
+const SETTINGS: &str = "PRAGMA journal_mode = TRUNCATE; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA secure_delete = ON;";
 const STATEMENTS_MAX: usize = 32;
 const COLUMNS: &str =
     "(kind INTEGER NOT NULL, scope BLOB NOT NULL, number INTEGER NOT NULL, value BLOB NOT NULL,

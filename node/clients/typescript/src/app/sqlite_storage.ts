@@ -12,6 +12,8 @@ const SETUP = [
   // Erased messages must not stay in free pages.
   "PRAGMA secure_delete = ON",
   "PRAGMA synchronous = FULL",
+  // On Apple's systems, only this flushes the drive's cache.
+  "PRAGMA fullfsync = ON",
   "CREATE TABLE IF NOT EXISTS timcluster (key TEXT PRIMARY KEY NOT NULL, value TEXT)",
   `CREATE TRIGGER IF NOT EXISTS timcluster_delete AFTER INSERT ON timcluster WHEN new.value IS NULL
    BEGIN DELETE FROM timcluster WHERE key = new.key; END`,

@@ -50,6 +50,7 @@ async fn on_sqlite(path: &Path, lock_wait: Duration, text: &str) -> Result<(), s
     let options = SqliteConnectOptions::new()
         .filename(path)
         .busy_timeout(lock_wait)
+        .pragma("fullfsync", "ON")
         .pragma("secure_delete", "ON")
         .disable_statement_logging();
     let mut connection = options.connect().await?;

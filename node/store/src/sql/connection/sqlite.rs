@@ -102,6 +102,8 @@ fn open(path: &Path, writes: bool) -> DatabaseConnection {
         .create_if_missing(writes)
         .journal_mode(SqliteJournalMode::Wal)
         .synchronous(SqliteSynchronous::Full)
+        // On Apple's systems, only this flushes the drive's cache. It covers checkpoints too.
+        .pragma("fullfsync", "ON")
         .busy_timeout(SQLITE_BUSY_WAIT)
         .statement_cache_capacity(STATEMENT_CACHE)
         .pragma("journal_size_limit", SQLITE_LOG_BYTES)
