@@ -102,9 +102,9 @@ async fn attempt(
     let work = async {
         let files = cluster.attachment_store()?;
         let mut run = Run::begin(id, cluster, store, place, progress).await?;
-        let damaged_conversations = run.copy_rows().await?;
+        let inconsistencies = run.copy_rows().await?;
         let totals = run.copy_files(files.as_ref()).await?;
-        run.publish(totals, damaged_conversations).await
+        run.publish(totals, inconsistencies).await
     };
     let result = work.await;
     let cleaning = clean_up(place, id, progress.checkpoints.load(Ordering::Relaxed) > 0);

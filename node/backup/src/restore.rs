@@ -217,8 +217,20 @@ impl Target {
             .check_skippable(contents.place, self.skip)?;
         log_start(manifest);
         let rows = async {
-            contents.restore_rows(writer).await?;
-            self.verify_rows(writer, checked.rows).await
+            loop {
+                contents.restore_rows(writer).await?;
+                match self.verify_rows(writer, checked.rows).await {
+                    // This happens at most once for each database.
+                    Err(report) if *report.cause() == storage::PRIMARY_KEY_MISSING => {
+                        tracing::warn!(
+                            code = report.cause().code,
+                            "{}; writing it again",
+                            report.observed()
+                        );
+                    }
+                    verified => break verified,
+                }
+            }
         };
         try_join(rows, contents.restore_files(files)).await?;
         Ok(Skipped {
@@ -390,7 +402,7 @@ pub(crate) async fn copy_format_1(
 /// Gives every failure of the last step one code. The databases may be committed then, so the caller must
 /// keep the files.
 fn unfinished(report: Report) -> Report {
-    if *report.cause() == storage::RESTORE_FAILED {
+    if [&storage::RESTORE_FAILED, &storage::PRIMARY_KEY_MISSING].contains(&report.cause()) {
         return report;
     }
     let observed = format!("{} {}", report.cause().code, report.observed());

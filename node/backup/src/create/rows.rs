@@ -45,7 +45,7 @@ struct PassState {
     has_stopped: bool,
     copy_time: Duration,
     findings: Findings,
-    damaged_conversations: u64,
+    inconsistencies: u64,
 }
 
 impl PassState {
@@ -70,7 +70,8 @@ fn failed(error: StoreError) -> Report {
 }
 
 impl Run<'_> {
-    /// Returns the number of conversations that disagree with their messages.
+    /// Returns the number of tables without a primary key, and of conversations that disagree with their
+    /// messages.
     #[crate::boxed]
     pub(super) async fn copy_rows(&mut self) -> Result<u64, Report> {
         let mut is_last = false;
@@ -96,7 +97,7 @@ impl Run<'_> {
                 let chunks = &mut self.catalogue.get_mut().chunks;
                 chunks.retain(|id, chunk| state.compared.contains(id) && chunk.rows > 0);
                 chunks.values_mut().for_each(|chunk| chunk.is_fresh = false);
-                return Ok(state.damaged_conversations);
+                return Ok(state.inconsistencies);
             }
             is_last = !state.has_stopped || passes >= PASSES_MAX;
         }
@@ -145,7 +146,19 @@ impl Pass<'_> {
             fork.close().await;
         }
         let view = views.remove(0);
-        self.check_conversations(&source, &view).await?;
+        let keyless = view.tables_without_key();
+        // The check's queries expect one row for each key.
+        if keyless.is_empty() {
+            self.check_conversations(&source, &view).await?;
+        }
+        for table in keyless {
+            self.state.lock().await.inconsistencies += 1;
+            tracing::warn!(
+                code = storage::PRIMARY_KEY_MISSING.code,
+                "{table} in database {} has no primary key",
+                view.database().name()
+            );
+        }
         view.close().await;
         Ok(())
     }
@@ -161,7 +174,7 @@ impl Pass<'_> {
             let started = Instant::now();
             let page = view.check_conversations(&position).await.map_err(failed)?;
             let mut state = self.state.lock().await;
-            state.damaged_conversations += page.found.len() as u64;
+            state.inconsistencies += page.found.len() as u64;
             state
                 .findings
                 .add_damaged(page.found.iter().map(ToString::to_string).collect());
@@ -246,7 +259,11 @@ impl Pass<'_> {
         let point_ms = self.run.described.point_unix_ms;
         if let Some(stored) = &stored
             && !stored.needs_rewrite(point_ms, tuning.removed_age_max)
-            && view.sum(id, tuning.chunk_bytes).await.map_err(failed)? == Some((stored.rows, stored.sum))
+            && view
+                .sum(id, stored.next.as_deref(), tuning.chunk_bytes)
+                .await
+                .map_err(failed)?
+                == Some((stored.rows, stored.sum))
         {
             return Ok((
                 Chunk {

@@ -7,6 +7,7 @@
 mod capacity;
 mod consistency;
 mod copy_identity;
+mod duplicates;
 mod indexes;
 mod lease;
 mod load;

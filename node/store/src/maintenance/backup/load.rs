@@ -7,6 +7,7 @@ use tim_core::id::{DatabaseName, Slot};
 
 use super::Batch;
 use super::capacity::POSTGRES_STREAMS;
+use super::duplicates::{MERGES_MAX, merge_newest};
 use super::indexes::build_deferred_indexes;
 use super::lease::hold_lease;
 use super::progress::{Checksum, Record, Subject, identity, restore_progress, save_restore_progress};
@@ -89,9 +90,9 @@ impl Writer<'_> {
                 }
                 migrated => migrated.map_err(report)?,
             }
+            let may_defer = database.engine() == Engine::Postgres && !self.has_duplicates(database).await?;
             for table in MOVING {
-                if database.engine() == Engine::Postgres && sizes.get(&table.code) >= Some(&LARGE_TABLE_ROWS)
-                {
+                if may_defer && sizes.get(&table.code) >= Some(&LARGE_TABLE_ROWS) {
                     self.change(database, Change::DeferIndexes(table))
                         .await
                         .map_err(report)?;
@@ -146,17 +147,31 @@ impl Writer<'_> {
             if position < next_position(written) || (rows.is_empty() && number > 0) {
                 continue;
             }
-            let mut checksum = Checksum::decode(written.get(&table.code));
-            checksum.merge(Checksum::of(&rows));
-            let record = (position + 1, checksum.encode());
+            let before = Checksum::decode(written.get(&table.code));
             let _permit = capacity.writers.acquire().await;
-            let inserted = database.transact(Access::Write, async |transaction| {
-                transaction.insert_bulk(table, rows.clone()).await?;
-                // Late, so that the streams wait for each other only to commit.
-                hold_lease(transaction, self.token).await?;
-                save_restore_progress(transaction, subject, table.code, &record).await
-            });
-            inserted.await.map_err(report)?;
+            let mut merges = 0;
+            let record = loop {
+                let inserted = database.transact(Access::Write, async |transaction| {
+                    let mut checksum = before;
+                    if merges == 0 {
+                        transaction.insert_bulk(table, rows.clone()).await?;
+                        checksum.merge(Checksum::of(&rows));
+                    } else {
+                        checksum.merge(merge_newest(transaction, table, rows.clone()).await?);
+                    }
+                    let record = (position + 1, checksum.encode());
+                    // Late, so that the streams wait for each other only to commit.
+                    hold_lease(transaction, self.token).await?;
+                    save_restore_progress(transaction, subject, table.code, &record).await?;
+                    Ok(record)
+                });
+                let inserted = inserted.await;
+                match inserted {
+                    // Each engine has its own error for a duplicated key.
+                    Err(StoreError::Engine { .. }) if merges < MERGES_MAX => merges += 1,
+                    other => break other.map_err(report)?,
+                }
+            };
             written.insert(table.code, record);
         }
         Ok(())

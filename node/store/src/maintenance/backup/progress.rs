@@ -24,6 +24,8 @@ const TABLE: &str = "tim_copy";
 pub(super) enum Subject {
     /// The check of the backup, which precedes the plan.
     Check,
+    /// Present once the backup is known to have duplicated keys. It outlasts the plan.
+    Duplicates,
     /// The backup and layout to which the following records belong.
     Plan,
     /// The rows that a stream has written to a table, and its next batch.
@@ -40,6 +42,7 @@ impl Subject {
     fn operation(self) -> String {
         match self {
             Self::Check => "/restore/check".to_owned(),
+            Self::Duplicates => "/restore/check/duplicates".to_owned(),
             Self::Plan => "/restore/plan".to_owned(),
             Self::Stream(index) => format!("/restore/plan/{index}"),
             Self::Tables => "/restore/plan/tables".to_owned(),
@@ -68,6 +71,8 @@ fn decode_pair(bytes: &[u8]) -> (u64, u64) {
 pub(super) struct Checksum {
     pub(super) rows: u64,
     sum: u64,
+    /// The rows that were left out or replaced, because another with their key is newer.
+    pub(super) superseded: u64,
 }
 
 impl Checksum {
@@ -75,21 +80,40 @@ impl Checksum {
         Self {
             rows: rows.len() as u64,
             sum: rows.iter().map(|row| row_hash(row)).fold(0, u64::wrapping_add),
+            superseded: 0,
         }
     }
 
     pub(super) fn merge(&mut self, other: Self) {
         self.rows = self.rows.wrapping_add(other.rows);
         self.sum = self.sum.wrapping_add(other.sum);
+        self.superseded += other.superseded;
+    }
+
+    /// The rows may be another stream's, so only the total of all streams is meaningful.
+    pub(super) fn remove(&mut self, other: Self) {
+        self.rows = self.rows.wrapping_sub(other.rows);
+        self.sum = self.sum.wrapping_sub(other.sum);
+    }
+
+    pub(super) fn has_rows_of(self, other: Self) -> bool {
+        (self.rows, self.sum) == (other.rows, other.sum)
     }
 
     pub(super) fn encode(self) -> Vec<u8> {
-        encode_pair(self.rows, self.sum)
+        [self.rows, self.sum, self.superseded]
+            .map(u64::to_be_bytes)
+            .concat()
     }
 
     pub(super) fn decode(record: Option<&Record>) -> Self {
-        let (rows, sum) = record.map_or((0, 0), |record| decode_pair(&record.1));
-        Self { rows, sum }
+        let numbers = record.map_or(&[][..], |record| record.1.as_chunks::<8>().0);
+        let at = |index: usize| numbers.get(index).map_or(0, |bytes| u64::from_be_bytes(*bytes));
+        Self {
+            rows: at(0),
+            sum: at(1),
+            superseded: at(2),
+        }
     }
 }
 

@@ -101,7 +101,7 @@ impl Writer<'_> {
         Err(Report::new(&storage::RESTORE_FAILED, observed))
     }
 
-    /// Returns the number of its rows.
+    /// Returns the number of the backup's rows that it accounts for.
     #[tim_macros::boxed]
     async fn verify_database(
         &self,
@@ -130,7 +130,7 @@ impl Writer<'_> {
         // The comparison comes first, because a duplicated row would fail the index in every attempt.
         for (table, found) in MOVING.into_iter().zip(found?) {
             let expected = written.remove(&table.code).unwrap_or_default();
-            if found != expected {
+            if !found.has_rows_of(expected) {
                 self.change(database, Change::Abandon).await.map_err(report)?;
                 let observed = format!(
                     "the {} rows in {} of database {} differ from the {} rows of the backup",
@@ -141,9 +141,20 @@ impl Writer<'_> {
                 );
                 return Err(Report::new(&storage::RESTORE_FAILED, observed));
             }
-            rows += found.rows;
+            if expected.superseded > 0 {
+                tracing::warn!(
+                    code = storage::PRIMARY_KEY_MISSING.code,
+                    "left out {} older rows with duplicated keys in {}",
+                    expected.superseded,
+                    table.name
+                );
+            }
+            rows += found.rows + expected.superseded;
         }
-        built.map(|()| rows).map_err(report)
+        match built {
+            Ok(()) => Ok(rows),
+            Err(error) => Err(self.index_failure(database, error).await),
+        }
     }
 
     /// Returns the checksum of each table.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::pages::Pages;
+use super::pages::{Address, Pages};
 use super::snapshot::allow_idling;
 use super::{Batch, fits, row_hash};
 use crate::sql::connection::Isolation;
@@ -26,9 +26,12 @@ use crate::system::table_checks;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 /// The most rows in a batch.
 const BATCH_ROWS: usize = 2_048;
-/// The first byte of a position: a slot and a row key follow, or a page number and the database's name.
+/// The first byte of a position. A slot and a row key follow.
 const BY_KEY: u8 = 0;
+/// A page number and the database's name follow.
 const BY_PAGE: u8 = 1;
+/// The page and line of the previous chunk's last row follow, and the database's name.
+const BY_LINE: u8 = 2;
 
 /// Identifies a chunk by its table's code and the position at which it begins. Chunks of attachments sort by
 /// slot.
@@ -66,6 +69,8 @@ pub struct View {
     pub(super) salt: u64,
     /// Whether a table has several chunks of pages.
     is_large: bool,
+    /// The tables without a primary key.
+    pub(super) keyless: Vec<&'static Table>,
     ahead: ReadAhead,
     kept_alive: Instant,
 }
@@ -89,6 +94,18 @@ pub fn origin(position: &[u8]) -> Option<Origin<'_>> {
     match position.split_first_chunk::<5>()? {
         (&[BY_KEY, slot @ ..], _) => Some(Origin::Slot(u32::from_be_bytes(slot))),
         (&[BY_PAGE, ..], name) => std::str::from_utf8(name).ok().map(Origin::Database),
+        (&[BY_LINE, ..], [_, _, name @ ..]) => std::str::from_utf8(name).ok().map(Origin::Database),
+        _ => None,
+    }
+}
+
+/// Returns the address after which a chunk of pages begins. No row has the line 0.
+fn address_of(position: &[u8]) -> Option<Address> {
+    match *position {
+        [BY_PAGE, a, b, c, d, ..] => Some((u32::from_be_bytes([a, b, c, d]), 0)),
+        [BY_LINE, a, b, c, d, e, f, ..] => {
+            Some((u32::from_be_bytes([a, b, c, d]), u16::from_be_bytes([e, f])))
+        }
         _ => None,
     }
 }
@@ -105,6 +122,7 @@ impl View {
             ranges,
             salt,
             is_large: false,
+            keyless: Vec::new(),
             ahead: ReadAhead::default(),
             kept_alive: Instant::now(),
         }
@@ -120,6 +138,7 @@ impl View {
     /// row once.
     #[tim_macros::boxed]
     pub async fn chunks(&mut self, chunk_bytes: u64) -> Result<Vec<ChunkId>, StoreError> {
+        self.keyless = self.find_tables_without_key().await?;
         let heaps = self.heap_sizes().await?;
         let step = Pages::per_chunk(chunk_bytes);
         let mut chunks = Vec::new();
@@ -158,7 +177,8 @@ impl View {
             transaction.run_plain(summary("SET", ""), &import).await?;
             allow_idling(&transaction).await?;
             table_checks::pin(&transaction, &table_checks::backed_up()).await?;
-            let view = Self::new(transaction, self.ranges.clone(), self.salt);
+            let mut view = Self::new(transaction, self.ranges.clone(), self.salt);
+            view.keyless.clone_from(&self.keyless);
             view.enable_page_scans().await?;
             Ok::<_, StoreError>(view)
         };
@@ -171,31 +191,40 @@ impl View {
     }
 
     /// Returns the number and the wrapping sum of a chunk's stamps, if that is cheaper than
-    /// [listing](Self::list) them.
+    /// [listing](Self::list) them. `next` is the [`Listing::next`] with which the chunk was stored.
     #[tim_macros::boxed]
-    pub async fn sum(&self, chunk: &ChunkId, chunk_bytes: u64) -> Result<Option<(u64, u64)>, StoreError> {
-        let (Some(table), Some(&[BY_PAGE, page @ ..])) =
-            (Table::of_code(chunk.0), chunk.1.first_chunk::<5>())
-        else {
+    pub async fn sum(
+        &self,
+        chunk: &ChunkId,
+        next: Option<&[u8]>,
+        chunk_bytes: u64,
+    ) -> Result<Option<(u64, u64)>, StoreError> {
+        let (Some(table), Some(after)) = (Table::of_code(chunk.0), address_of(&chunk.1)) else {
             return Ok(None);
         };
-        self.sum_pages(table, u32::from_be_bytes(page), chunk_bytes).await
+        let last = next
+            .and_then(address_of)
+            .unwrap_or(Pages::end_of_range(after, chunk_bytes));
+        self.sum_pages(table, after, last).await
     }
 
     /// Lists the rows of a chunk.
     #[tim_macros::boxed]
     pub async fn list(&mut self, chunk: &ChunkId, chunk_bytes: u64) -> Result<Listing, StoreError> {
-        let (Some(table), Some((&[kind, a, b, c, d], key))) =
+        let (Some(table), Some((&[_, a, b, c, d], key))) =
             (Table::of_code(chunk.0), chunk.1.split_first_chunk::<5>())
         else {
             return Err(self.refused("the position of a chunk is malformed"));
         };
         let number = u32::from_be_bytes([a, b, c, d]);
-        if kind == BY_PAGE {
-            let (pages, stamps) = self.list_pages(table, number, chunk_bytes).await?;
+        if let Some(after) = address_of(&chunk.1) {
+            let (pages, stamps) = self.list_pages(table, after, chunk_bytes).await?;
+            let name = self.database().name().as_str().as_bytes();
+            let next =
+                |(page, line): Address| position(BY_LINE, page, &[&line.to_be_bytes()[..], name].concat());
             return Ok(Listing {
                 stamps,
-                next: None,
+                next: pages.cut.map(next),
                 table,
                 content: Content::Pages(pages),
             });
@@ -235,7 +264,7 @@ impl View {
             if self.ahead.rows.is_empty() && !self.ahead.is_last {
                 let last = rows.last().map(|row| table.key_of(row).to_vec());
                 let behind = Behind(last.or_else(|| table.parse_key(slot.into(), key)));
-                let piece = self.transaction.read_piece(table, range, &behind).await?;
+                let piece = self.read_newest(table, range, &behind).await?;
                 self.ahead.rows = piece.rows.into();
                 self.ahead.is_last = piece.last;
             }
