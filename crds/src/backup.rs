@@ -65,7 +65,7 @@ pub struct TimBackupStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1100))]
     pub location: Option<String>,
-    /// Storage key that a restore needs. The backup does not contain it. Set once complete.
+    /// Storage key that a restore needs. Set once complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_key: Option<RequiredKey>,
     /// The point in time that the backup contains. Set once complete.
@@ -163,6 +163,10 @@ pub struct RequiredKey {
     /// Newest key that the backup needs, as GENERATION-HASH. Later versions of the Secret also contain it.
     #[schemars(length(max = 128))]
     pub id: String,
+    /// Fingerprint of the recovery key that also opens the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub recovery_key: Option<String>,
 }
 
 /// Amount of data written.
@@ -189,7 +193,8 @@ pub struct BackupLoss {
     pub lost_attachments: i64,
     /// Number of files that do not decrypt.
     pub damaged_attachments: i64,
-    /// Number of database rows that do not decrypt, and of conversations that disagree with their messages.
+    /// Number of database rows that do not decrypt, of conversations that disagree with their messages, and of
+    /// tables without a primary key.
     pub damaged_rows: i64,
     /// Number of slots whose database was lost.
     #[serde(default)]

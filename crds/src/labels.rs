@@ -45,6 +45,8 @@ pub const ANNOTATION_BACKUP_NAME: &str = "timcluster.io/backup-name";
 /// On TimRepartitions: the operation's ID and result, so that an object that is recreated without its status
 /// does not run again.
 pub const ANNOTATION_OPERATION: &str = "timcluster.io/operation";
+/// Set by `tim backup verify`: the newest storage key of which it has seen a copy outside Kubernetes.
+pub const ANNOTATION_SAVED_KEY: &str = "timcluster.io/saved-key";
 /// On a completed TimBackup: each new value requests one verification.
 pub const ANNOTATION_VERIFY: &str = "timcluster.io/verify";
 /// On the StatefulSet: `status.restoredFrom`, so that a TimCluster that adopts it does not restore again.

@@ -35,6 +35,9 @@ pub(crate) enum BackupCommand {
         /// backup.incremental.
         #[arg(long)]
         incremental: bool,
+        /// Encrypt the cluster's keys to this public key from tim backup create-key.
+        #[arg(long, value_name = "KEY")]
+        recovery_key: Option<String>,
     },
     /// List the backups at PLACE and in its direct subdirectories.
     ListBackups {
@@ -198,14 +201,17 @@ impl BackupCommand {
     async fn execute(&self, config: &NodeConfig) -> anyhow::Result<Option<Output>> {
         let place = Place::open(&config.backup)?;
         match self {
-            Self::Backup { .. } => {
+            Self::Backup { recovery_key, .. } => {
                 let store = Store::new(store_config(config)?);
                 for (name, dsn) in dsns(config)? {
                     store
                         .add(name, &dsn, limits(config))
                         .map_err(|error| error.report())?;
                 }
-                let cluster = cluster(config)?;
+                let cluster = Cluster {
+                    recovery_key: recovery_key.clone().unwrap_or_default(),
+                    ..cluster(config)?
+                };
                 let progress = Progress::default();
                 let manifest = tim_backup::create(&cluster, &store, &place, &progress).await?;
                 Ok(Some(Output::of(&place, &manifest)))

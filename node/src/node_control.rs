@@ -195,10 +195,12 @@ impl NodeControl for Control {
         &self,
         request: Request<api::BackupRequest>,
     ) -> Result<Response<api::BackupReply>, Status> {
-        let name = request.into_inner().name;
+        let api::BackupRequest {
+            name, recovery_key, ..
+        } = request.into_inner();
         Ok(Response::new(backups::reply(
             &name,
-            self.0.backups.start(&name).await,
+            self.0.backups.start(&name, &recovery_key).await,
         )))
     }
 

@@ -12,7 +12,7 @@ use tim_store::keys::KeyTag;
 use tim_store::rotation::{self, KeyState};
 
 pub(crate) use coordinator::Coordinator;
-pub(crate) use file::{follow, load};
+pub(crate) use file::{export, follow, load};
 
 /// State shared by the file watcher, the coordinator and the status.
 #[derive(Debug, Default)]

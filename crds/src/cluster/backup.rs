@@ -1,5 +1,6 @@
 //! Where and when a cluster is backed up, and the backup that it starts from.
 
+use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -7,8 +8,13 @@ use super::S3;
 use crate::Time;
 
 /// Destination, schedule and retention of backups.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("!has(self.schedule) || has(self.retention) || oldSelf.hasValue() && has(oldSelf.value().schedule) && !has(oldSelf.value().retention)").optional_old_self(true).message(
+        "TIM-C102 backup.schedule needs backup.retention, or erased data stays in the backups for ever"
+    )
+)]
 pub struct Backup {
     /// Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups
     /// where they are.
@@ -21,7 +27,7 @@ pub struct Backup {
         regex(pattern = r"^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$")
     )]
     pub schedule: Option<String>,
-    /// Deletes old scheduled backups. If omitted, every completed backup is kept.
+    /// Deletes old scheduled backups. Required with a new schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
     /// Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup

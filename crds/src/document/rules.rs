@@ -6,6 +6,10 @@ use tim_catalogue::configuration;
 
 use super::{Origin, Problem, Problems};
 
+/// Marks a rule that is left to the API server, because this evaluator has no optional `oldSelf`. Only fields
+/// that `tim up` skips may have one.
+const OPTIONAL_OLD_SELF: &str = "oldSelf.hasValue()";
+
 /// Evaluates every rule. Transition rules (immutability) apply only if `old` is given.
 pub(super) fn check(
     schema: &Value,
@@ -16,9 +20,10 @@ pub(super) fn check(
     let Err(errors) = Validator::new().validate(schema, value, old) else {
         return Ok(());
     };
-    let problems = errors
+    let problems: Vec<Problem> = errors
         .as_slice()
         .iter()
+        .filter(|error| !error.rule.contains(OPTIONAL_OLD_SELF))
         .map(|error| {
             let (cause, message) = if error.kind == ErrorKind::ValidationFailure {
                 split_code(&error.message)
@@ -33,6 +38,9 @@ pub(super) fn check(
             )
         })
         .collect();
+    if problems.is_empty() {
+        return Ok(());
+    }
     Err(Problems(problems))
 }
 

@@ -197,12 +197,12 @@ impl Jobs {
         Ok(self.verifications.lock().await.poll(key, place, &self.store))
     }
 
-    /// Starts a backup, unless it is running or has a manifest.
+    /// Starts a backup, unless it is running or has a manifest. See [`Cluster::recovery_key`].
     ///
     /// # Errors
     /// The request is invalid, the place cannot be read, or the node is busy.
     #[crate::boxed]
-    pub async fn start(&self, name: &str) -> Result<(Place, Status), Report> {
+    pub async fn start(&self, name: &str, recovery_key: &str) -> Result<(Place, Status), Report> {
         let place = self.place(name, Retries::Brief)?;
         let mut table = self.table.lock().await;
         collect(&mut table);
@@ -223,7 +223,10 @@ impl Jobs {
         make_room(&mut table)?;
         let progress = Arc::<Progress>::default();
         let task = tokio::spawn(run(
-            self.cluster.clone(),
+            Cluster {
+                recovery_key: recovery_key.to_owned(),
+                ..self.cluster.clone()
+            },
             self.store.clone(),
             self.place(name, Retries::Persistent)?,
             Arc::clone(&progress),

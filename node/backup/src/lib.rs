@@ -30,7 +30,7 @@ mod verify;
 
 use tim_macros::boxed;
 
-pub use cluster::{Cluster, DataCenterRule};
+pub use cluster::{Cluster, DataCenterRule, KeyReader};
 pub use create::{Progress, Tuning, create};
 pub use damage::{Skip, check_nothing_skipped};
 pub use fit::{Capacities, Sizes};
@@ -40,6 +40,6 @@ pub use loss::check_whole;
 pub use place::Place;
 pub use refill::{Refill, Source};
 pub use restore::{Target, restore};
-pub use tim_backup_format::{Loss, Manifest};
+pub use tim_backup_format::{KeyFiles, Loss, Manifest};
 pub use verifications::Verification;
 pub use verify::verify;

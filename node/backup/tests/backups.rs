@@ -80,6 +80,13 @@ impl Site {
                 },
                 federation_id: Some("original".to_owned()),
                 data_center: Arc::new(|_: &[String]| Ok(None)),
+                keys: Arc::new(|_: &Store| {
+                    Ok(tim_backup::KeyFiles {
+                        storage: "storage".to_owned(),
+                        federation: None,
+                    })
+                }),
+                recovery_key: String::new(),
                 tuning: tim_backup::Tuning {
                     checkpoint_interval: Duration::MAX,
                     ..Default::default()
@@ -487,7 +494,7 @@ async fn bucket_holds_backups_and_attachments() {
     };
     let root = Place::open(&config).unwrap();
     let jobs = Jobs::new(source.cluster.clone(), source.fill(&[100, LARGE]).await, config);
-    let (place, _) = jobs.start("monday").await.unwrap();
+    let (place, _) = jobs.start("monday", "").await.unwrap();
     assert_eq!(place.to_string(), "s3://files/backups/monday");
     let status = ended(&jobs, "monday").await;
     let Status::Complete(manifest) = status else {
@@ -507,7 +514,7 @@ async fn bucket_holds_backups_and_attachments() {
 
     // In a locked bucket, a deletion succeeds and hides the backup.
     server.lock().unwrap();
-    jobs.start("tuesday").await.unwrap();
+    jobs.start("tuesday", "").await.unwrap();
     ended(&jobs, "tuesday").await;
     let listed = list(&root).await.unwrap();
     assert!(
@@ -664,7 +671,7 @@ async fn jobs_are_idempotent_and_leave_other_clusters_backups_alone() {
     let store = source.fill(&[]).await;
     let directory = source.directory.path().join("backups");
     let jobs = Jobs::new(source.cluster.clone(), store.clone(), Backup::default());
-    assert_eq!(code(jobs.start("a").await), "TIM-S150");
+    assert_eq!(code(jobs.start("a", "").await), "TIM-S150");
     let config = Backup::default().at(directory.to_str().unwrap()).unwrap();
     jobs.configure(&config);
     assert_eq!(code(jobs.delete("../files").await), "TIM-S150");
@@ -672,13 +679,16 @@ async fn jobs_are_idempotent_and_leave_other_clusters_backups_alone() {
 
     std::fs::create_dir_all(directory.join("a")).unwrap();
     std::fs::write(directory.join("a/notes"), "").unwrap();
-    jobs.start("a").await.unwrap();
+    jobs.start("a", "").await.unwrap();
     assert!(matches!(ended(&jobs, "a").await, Status::Failed(report) if report.cause().code == "TIM-S151"));
     std::fs::remove_file(directory.join("a/notes")).unwrap();
-    assert!(matches!(jobs.start("a").await.unwrap().1, Status::Running(_)));
+    assert!(matches!(jobs.start("a", "").await.unwrap().1, Status::Running(_)));
     assert!(matches!(ended(&jobs, "a").await, Status::Complete(_)));
     let complete = files(&directory);
-    assert!(matches!(jobs.start("a").await.unwrap().1, Status::Complete(_)));
+    assert!(matches!(
+        jobs.start("a", "").await.unwrap().1,
+        Status::Complete(_)
+    ));
 
     let foreign = Jobs::new(Site::new("other", 1).cluster, store, config);
     assert!(matches!(foreign.start("a").await.unwrap().1, Status::Failed(_)));
@@ -698,9 +708,9 @@ async fn node_takes_one_backup_at_a_time_and_deleting_stops_it() {
         .unwrap();
     let jobs = Jobs::new(site.cluster.clone(), Store::new(site.config()), config.clone());
     for _ in 0..2 {
-        assert!(matches!(jobs.start("a").await.unwrap().1, Status::Running(_)));
+        assert!(matches!(jobs.start("a", "").await.unwrap().1, Status::Running(_)));
     }
-    assert_eq!(code(jobs.start("b").await), "TIM-S153");
+    assert_eq!(code(jobs.start("b", "").await), "TIM-S153");
     until(&jobs, "a", |_| {
         // A temporary file has a `#` in its name.
         files(&config.directory)
@@ -715,9 +725,9 @@ async fn node_takes_one_backup_at_a_time_and_deleting_stops_it() {
         incremental: true,
         ..config
     });
-    assert!(matches!(jobs.start("b").await.unwrap().1, Status::Running(_)));
+    assert!(matches!(jobs.start("b", "").await.unwrap().1, Status::Running(_)));
     assert!(matches!(jobs.abort("b").await.unwrap().1, Status::Absent));
-    assert!(matches!(jobs.start("c").await.unwrap().1, Status::Running(_)));
+    assert!(matches!(jobs.start("c", "").await.unwrap().1, Status::Running(_)));
 }
 
 /// Every later version must restore this backup.

@@ -57,6 +57,7 @@ fn backup(status: Status) -> api::Backup {
         },
         Status::Complete(manifest) => api::Backup {
             key_id: manifest.newest_key().to_string(),
+            recovery_fingerprint: manifest.recovery.map(|keys| keys.fingerprint).unwrap_or_default(),
             point_unix_ms: manifest.point_unix_ms,
             finished_unix_ms: manifest.finished_unix_ms,
             n_rows: manifest.rows,

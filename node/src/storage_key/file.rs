@@ -50,8 +50,26 @@ pub(crate) async fn follow(runtime: &Runtime, rotation: &Rotation) {
         .await;
 }
 
+/// Returns the text of the file, or else of its copy, if it has every key that the store has loaded.
+pub(crate) fn export(path: &Outbound, store: &Store) -> Result<String, Report> {
+    path.read_or_copy(|path| {
+        let ring = read(path)?;
+        extend(path, store, &ring)?;
+        let mut text = String::new();
+        for key in &ring {
+            base64::engine::general_purpose::STANDARD.encode_string(key.as_slice(), &mut text);
+            text.push('\n');
+        }
+        Ok(text)
+    })
+}
+
 fn reload(path: &Path, store: &Store) -> Result<KeyTag, Report> {
-    rotation::extend_keys(store, &read(path)?).map_err(|error| match error {
+    extend(path, store, &read(path)?)
+}
+
+fn extend(path: &Path, store: &Store, ring: &[StorageKey]) -> Result<KeyTag, Report> {
+    rotation::extend_keys(store, ring).map_err(|error| match error {
         BadStorageKeys::Replaced { .. } => {
             let observed = format!("{}: {error} after this node loaded it", path.display());
             Report::new(&storage::KEY_RING_INCOMPLETE, observed)

@@ -112,6 +112,11 @@ impl ClusterDirectory {
         self.keys().join(tim_plan::trust::FEDERATION_KEY_FILE)
     }
 
+    /// The public key to which backups encrypt the other keys.
+    pub fn recovery_key(&self) -> PathBuf {
+        self.keys().join(tim_plan::trust::RECOVERY_KEY_FILE)
+    }
+
     /// The configuration file with the federation settings, which running nodes reload.
     pub fn federation_settings(&self) -> PathBuf {
         self.root.join(tim_plan::federation::SETTINGS_FILE)

@@ -375,6 +375,7 @@ fn complete(observed: &Observed, reported: &Backup, status: &mut TimBackupStatus
     status.storage_key = observed.cluster.as_ref().map(|cluster| RequiredKey {
         secret_name: crate::provided_key::location(cluster).name,
         id: reported.key_id.clone(),
+        recovery_key: Some(reported.recovery_fingerprint.clone()).filter(|key| !key.is_empty()),
     });
     status.loss = reported.loss.as_ref().map(|loss| BackupLoss {
         lost_attachments: number(loss.n_lost_attachments),

@@ -98,6 +98,11 @@ pub fn secret(cluster: &str, kind: SecretKind) -> String {
     format!("{cluster}-{suffix}")
 }
 
+/// The Secret with the public recovery key. The administrator creates it, and the operator only reads it.
+pub fn recovery_secret(cluster: &str) -> String {
+    format!("{cluster}-recovery")
+}
+
 /// A node's volume claim, as the StatefulSet names it.
 pub fn volume_claim(node: &str) -> String {
     format!("data-{node}")

@@ -29,6 +29,8 @@ pub const STORAGE_KEY_FILE: &str = "storage.key";
 pub const LINK_KEY_FILE: &str = "link.key";
 /// File with the seed of the cluster's Ed25519 key.
 pub const FEDERATION_KEY_FILE: &str = "cluster.key";
+/// File with the public key to which backups encrypt the storage key and the federation key.
+pub const RECOVERY_KEY_FILE: &str = "recovery.pub";
 /// File name of the first administrator's token, in the Secret and on the node.
 pub const ADMINISTRATOR_TOKEN_FILE: &str = "token";
 /// File with the CA bundle: the current certificate first, then earlier ones that leaf certificates may still

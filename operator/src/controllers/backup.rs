@@ -11,7 +11,7 @@ use crate::secrets::ClusterSecrets;
 use crate::{describe, observe, operations};
 use futures::StreamExt as _;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{Api, DeleteParams, Patch, PatchParams, Preconditions};
 use kube::runtime::Controller;
 use kube::runtime::controller::Action;
@@ -65,6 +65,8 @@ pub(super) fn watch(
 struct Nodes {
     trust: Option<OperatorTrust>,
     ready: Vec<(ReadyNode, NodeAddress)>,
+    /// The cluster's public recovery key. It is read only to start a backup.
+    recovery_key: String,
 }
 
 async fn reconcile(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, Failure> {
@@ -85,7 +87,7 @@ async fn step(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, F
     let clusters = Api::<TimCluster>::namespaced(context.client.clone(), &namespace);
     let cluster = clusters.get_opt(name).await;
     let cluster = cluster.map_err(Failure::api(format!("read TimCluster {name}")))?;
-    let nodes = match &cluster {
+    let mut nodes = match &cluster {
         Some(cluster) => nodes(&context, cluster).await?,
         None => Nodes::default(),
     };
@@ -97,6 +99,9 @@ async fn step(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, F
     };
     let mut exchange = None;
     if let Some(request) = planner::request(&observed) {
+        if request.call == Call::Start {
+            nodes.recovery_key = recovery_key(&context, &namespace, name).await?;
+        }
         let response = call(&context, &nodes, &backup, &request).await;
         exchange = Some((request, response));
     }
@@ -137,7 +142,22 @@ async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Nodes, Failure
     });
     let ready = ready.collect();
     let trust = ClusterSecrets::read(context, cluster).await?.operator_trust();
-    Ok(Nodes { trust, ready })
+    Ok(Nodes {
+        trust,
+        ready,
+        ..Nodes::default()
+    })
+}
+
+/// Returns an empty text if the cluster has no recovery key.
+#[tim_macros::boxed]
+async fn recovery_key(context: &Context, namespace: &str, cluster: &str) -> Result<String, Failure> {
+    let name = tim_plan::names::recovery_secret(cluster);
+    let api = Api::<Secret>::namespaced(context.client.clone(), namespace);
+    let secret = api.get_opt(&name).await;
+    let secret = secret.map_err(Failure::api(format!("read Secret {name}")))?;
+    let key = secret.and_then(|secret| secret.data?.remove(tim_plan::trust::RECOVERY_KEY_FILE));
+    Ok(String::from_utf8_lossy(&key.unwrap_or_default().0).into_owned())
 }
 
 /// Sends a request. One that changes something gets a log line, and a start also gets a span.
@@ -164,12 +184,14 @@ async fn send(context: &Context, nodes: &Nodes, backup: &TimBackup, request: &Re
     let method = request.call;
     let name = request.backup_name.clone();
     let verification_id = planner::verification_id(backup).unwrap_or_default();
+    let recovery_key = nodes.recovery_key.clone();
     let links = &context.links;
     let reply = links.call_within(CALL_TIMEOUT, trust, address, "call", |mut control| async move {
         let request = BackupRequest {
             name,
             keep_progress: method == Call::Abort,
             verification_id,
+            recovery_key,
         };
         let reply = match method {
             Call::Start => control.start_backup(request).await,

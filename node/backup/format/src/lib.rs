@@ -7,6 +7,7 @@ mod chunk;
 mod manifest;
 mod object;
 mod record;
+mod recovery;
 pub mod segment;
 
 pub use catalogue::{Catalogue, File, Files, Shard};
@@ -14,6 +15,7 @@ pub use chunk::{Chunk, Delta, Layer, Stamps, Update};
 pub use manifest::{Index, Key, Loss, Manifest, ManifestFile, Reuse, Skipped};
 pub use object::{Inventory, Object, RunId};
 pub use record::{Cell, Record, Tally};
+pub use recovery::{EncryptedKeys, KeyFiles, RecoveryKey, RecoveryPublicKey};
 pub use segment::Cipher;
 
 /// The newest format that this version writes and reads.

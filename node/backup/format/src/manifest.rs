@@ -1,14 +1,14 @@
 //! The manifest: one line of JSON that describes the backup, and one with its checksum and authentication
 //! tag.
 
-use crate::{Cipher, Error, FORMAT, Object, is_id};
+use crate::{Cipher, EncryptedKeys, Error, FORMAT, Object, is_id};
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 const MALFORMED: Error = Error::Damaged("it is truncated or malformed");
 
-/// Describes a complete backup. It holds no secret.
+/// Describes a complete backup. It holds no secret in plain text.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
@@ -71,6 +71,9 @@ pub struct Manifest {
     /// Present if an incremental backup has built on another. Absent before version 0.7.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reuse: Option<Reuse>,
+    /// The cluster's keys, if it has a recovery key. Absent before version 0.9.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<EncryptedKeys>,
     /// Only in the result of a restore that has skipped damage. It is never stored.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub skipped: Option<Skipped>,

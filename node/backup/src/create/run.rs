@@ -199,16 +199,12 @@ impl<'a> Run<'a> {
     }
 
     #[crate::boxed]
-    pub(super) async fn publish(
-        &self,
-        totals: FileTotals,
-        damaged_conversations: u64,
-    ) -> Result<Manifest, Report> {
+    pub(super) async fn publish(&self, totals: FileTotals, inconsistencies: u64) -> Result<Manifest, Report> {
         let mut catalogue = self.catalogue.lock().await;
         let damaged_rows: u64 = catalogue.chunks.values().map(|chunk| chunk.damaged_rows).sum();
         let loss = Loss {
-            damaged_rows: damaged_rows + damaged_conversations,
             lost_slots: self.described.loss.unwrap_or_default().lost_slots,
+            damaged_rows: damaged_rows + inconsistencies,
             ..totals.findings.0
         };
         let attachments_missing = totals.deleted.len() as u64 + loss.lost_attachments;
@@ -218,6 +214,7 @@ impl<'a> Run<'a> {
             attachments: totals.files,
             attachments_missing,
             loss: Some(loss),
+            recovery: self.cluster.encrypt_keys(&self.pool.store, &self.described.id),
             ..self.save_catalogue().await?
         };
         let cipher = cipher(&self.pool.store, self.pool.generation, &manifest.id)?;

@@ -245,7 +245,7 @@ async fn backup_outlasts_the_retries_of_a_waiting_operator() {
     assert_eq!(code(jobs.status("monday").await), "TIM-S152");
     aws.change(BACKUPS, |bucket| bucket.outage = ("s3:PutObject", FAILURES));
     aws.change(FILES, |bucket| bucket.outage = ("s3:GetObject", FAILURES));
-    jobs.start("monday").await.unwrap();
+    jobs.start("monday", "").await.unwrap();
     let status = ended(&jobs, "monday").await;
     assert!(matches!(status, Status::Complete(_)), "{status:?}");
 }

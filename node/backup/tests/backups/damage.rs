@@ -349,7 +349,7 @@ async fn node_verifies_a_backup_once_for_each_id() {
     let directory = source.directory.path().join("backups");
     let config = Backup::default().at(directory.to_str().unwrap()).unwrap();
     let jobs = Jobs::new(source.cluster.clone(), source.fill(&[100]).await, config);
-    jobs.start("a").await.unwrap();
+    jobs.start("a", "").await.unwrap();
     ended(&jobs, "a").await;
     let result = async |id: &str| loop {
         match jobs.verify("a", id).await.unwrap() {

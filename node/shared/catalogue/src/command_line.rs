@@ -443,4 +443,24 @@ causes! {
         remedy: "fix the cause and repeat the command, which resumes",
         severity: Stays,
     }
+
+    RECOVERY_KEY_DOES_NOT_FIT = "TIM-L210" {
+        name: "recovery_key_does_not_fit",
+        reason: "RecoveryKeyDoesNotFit",
+        what: "The recovery key opens no backup at that place.",
+        why: "The file is not a private recovery key, the backups were taken before the key was created, or they were encrypted to another one.",
+        meaning: "Nothing was changed.",
+        remedy: "name the file that tim backup create-key has written, and a backup that was taken afterwards; or use a copy of storage.key",
+        severity: Stays,
+    }
+
+    OTHER_KEY_EXISTS = "TIM-L211" {
+        name: "other_key_exists",
+        reason: "OtherKeyExists",
+        what: "Another key is already in the place of the one to be stored.",
+        why: "The cluster has a recovery key, or a cluster of that name has created its own keys.",
+        meaning: "The existing key is unchanged, because data or backups may need it.",
+        remedy: "choose another cluster name or directory, or delete the existing key if nothing needs it",
+        severity: Stays,
+    }
 }

@@ -67,9 +67,9 @@ causes! {
         name: "restore_key_missing",
         reason: "RestoreKeyMissing",
         what: "A cluster with spec.restore lacks its storage key or federation key.",
-        why: "A backup contains neither key, and generated keys would not match it.",
+        why: "The operator cannot read them from a backup, and generated keys would not match it.",
         meaning: "No node is created until the Secret exists.",
-        remedy: "create the Secret with the key of the cluster that was backed up",
+        remedy: "run kubectl tim backup recover-keys, or create the Secret with the key of the cluster that was backed up",
         severity: Stays,
     }
 

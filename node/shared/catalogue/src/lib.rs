@@ -20,6 +20,7 @@ pub mod kubernetes;
 pub mod kubernetes_backup;
 pub mod kubernetes_databases;
 pub mod kubernetes_exposure;
+pub mod kubernetes_keys;
 pub mod kubernetes_restore;
 pub mod kubernetes_rollout;
 pub mod node;
@@ -47,6 +48,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         kubernetes_databases::ALL,
         kubernetes_exposure::ALL,
         kubernetes_restore::ALL,
+        kubernetes_keys::ALL,
         command_line::ALL,
         administration::ALL,
     ]

@@ -387,7 +387,7 @@ causes! {
         name: "backup_lacks_data",
         reason: "BackupLacksData",
         what: "The backup lacks data that the cluster had already lost.",
-        why: "A database was lost, files were missing from the attachment store, files or rows did not decrypt, or conversations disagreed with their messages. The log of the backup names the first ones.",
+        why: "A database was lost, files were missing from the attachment store, files or rows did not decrypt, conversations disagreed with their messages, or a table had no primary key. The log of the backup names the first ones.",
         meaning: "The backup is kept and restores everything else. An earlier backup may still have the data.",
         remedy: "keep the earlier backups; put back what the log names, or give rows up with tim repair; then back up again",
         severity: Stays,
@@ -640,6 +640,26 @@ causes! {
         why: "The store lacks files of the backup. Its owner has deleted them, or never had them.",
         meaning: "The restore writes nothing there. In the original's store, it leaves those files out and continues. In any other, it fails.",
         remedy: "to get every file of the backup, restore with an empty attachment store, such as a new prefix or directory",
+        severity: Stays,
+    }
+
+    PRIMARY_KEY_MISSING = "TIM-S239" {
+        name: "primary_key_missing",
+        reason: "PrimaryKeyMissing",
+        what: "A table has lost its primary key, and may have several rows for one key.",
+        why: "The key was dropped, or a tool has copied the table without it.",
+        meaning: "Writes to the table may fail. A backup completes, and counts the table as one damaged row. A restore keeps the newest row of each key.",
+        remedy: "take a backup and restore it into empty databases; or delete all but the highest version of each key, and add the primary key again",
+        severity: Stays,
+    }
+
+    RECOVERY_KEY_UNUSABLE = "TIM-S240" {
+        name: "recovery_key_unusable",
+        reason: "RecoveryKeyUnusable",
+        what: "A backup cannot encrypt the cluster's keys to the recovery key.",
+        why: "The public recovery key is malformed, or a key file of the node is unreadable or lacks a key that is in use.",
+        meaning: "The backup completes, but only a copy of the storage key opens it.",
+        remedy: "repair the key that the log names, or run tim backup create-key with --replace; then back up again",
         severity: Stays,
     }
 

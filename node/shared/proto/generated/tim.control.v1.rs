@@ -924,6 +924,9 @@ pub struct BackupRequest {
     /// BackupStatus then also starts to verify a complete backup, unless this node has already done so under this ID.
     #[prost(string, tag = "3")]
     pub verification_id: ::prost::alloc::string::String,
+    /// StartBackup encrypts the cluster's keys to this public recovery key. Empty if the cluster has none.
+    #[prost(string, tag = "4")]
+    pub recovery_key: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Backup {
@@ -964,6 +967,9 @@ pub struct Backup {
     /// Set once complete, if the request has a verification ID.
     #[prost(message, optional, tag = "14")]
     pub verification: ::core::option::Option<BackupVerification>,
+    /// The fingerprint of the recovery key that opens the backup. Empty if there is none. Set once complete.
+    #[prost(string, tag = "15")]
+    pub recovery_fingerprint: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupVerification {

@@ -2,6 +2,7 @@
 //! are healthy.
 
 mod cron;
+mod keys;
 mod verifying;
 
 use std::cmp::Reverse;
@@ -21,7 +22,7 @@ use super::{backup_name, created, time, with_remedy};
 use crate::condition::ConditionUpdate;
 
 /// Condition of the TimCluster that is false after a backup that failed, lacks data or did not pass its
-/// verification, or while one is overdue.
+/// verification, while one is overdue, or while its keys may exist only in the namespace.
 pub const HEALTHY: &str = "BackupHealthy";
 
 /// Failed scheduled TimBackups that are kept for diagnosis.
@@ -125,7 +126,8 @@ pub fn plan(observed: Observed<'_>) -> Plan {
             }
         }
     }
-    let health = match (problem, &summary.last_successful_backup) {
+    let problem = problem.or_else(|| keys::unsaved(cluster, &backups));
+    let mut health = match (problem, &summary.last_successful_backup) {
         (Some(report), _) => with_remedy(HEALTHY, "False", &report),
         (None, Some(name)) => ConditionUpdate::yes(
             HEALTHY,
@@ -134,6 +136,11 @@ pub fn plan(observed: Observed<'_>) -> Plan {
         ),
         (None, None) => ConditionUpdate::yes(HEALTHY, "NoneYet", "no backup has finished or is overdue"),
     };
+    if policy.schedule.is_some() && policy.retention.is_none() && health.status == "True" {
+        health
+            .message
+            .push_str("; without spec.backup.retention, erased data stays in the backups for ever");
+    }
     Plan {
         actions,
         summary: (summary != BackupSummary::default()).then_some(summary),

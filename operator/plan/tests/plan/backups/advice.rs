@@ -90,6 +90,18 @@ pub(crate) fn cases() -> Vec<Case<Backups>> {
             |backups| backups.0.cluster.spec.backup = hourly(json!(null)).cluster.spec.backup,
         ),
         case(
+            "TIM-K195",
+            "run kubectl tim backup create-key",
+            |backups| {
+                backups.0.recovery_key = "";
+                backups.back_up();
+            },
+            |backups| {
+                backups.0.recovery_key = "fingerprint";
+                backups.back_up();
+            },
+        ),
+        case(
             "TIM-K141",
             "check the cluster",
             |backups| {

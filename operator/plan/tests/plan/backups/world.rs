@@ -84,6 +84,9 @@ pub(super) struct World {
     pub(super) damaged: BTreeSet<String>,
     /// Whether the nodes report no verification.
     pub(super) omits_verifications: bool,
+    /// The keys that the nodes report for a backup.
+    pub(super) storage_key: &'static str,
+    pub(super) recovery_key: &'static str,
     /// The verifications that nodes have run.
     pub(super) verifications: usize,
     /// Calls to nodes and writes to the API server.
@@ -112,6 +115,8 @@ impl World {
             created: 0,
             damaged: BTreeSet::new(),
             omits_verifications: false,
+            storage_key: "1-abc",
+            recovery_key: "fingerprint",
             verifications: 0,
             requests: 0,
         }
@@ -396,7 +401,8 @@ impl World {
             verification,
             phase: phase.into(),
             cause: (phase == NodePhase::Failed).then(|| cause("TIM-S152")),
-            key_id: "1-abc".into(),
+            key_id: self.storage_key.into(),
+            recovery_fingerprint: self.recovery_key.into(),
             point_unix_ms: point.map_or(0, |point| point.as_millisecond()),
             loss: point.map(|_| BackupLoss {
                 n_lost_attachments: self.losses[name],
