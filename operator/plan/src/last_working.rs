@@ -192,7 +192,9 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
             let mut data = sources.current.clone();
             data.retain(|key, _| !key.starts_with(access::FILE_PREFIX));
             data.extend(follow_access(observed, desired, sources, &mut record, None));
-            write(observed, desired, &store, &record, data);
+            let is_only_copy = observed.cluster.spec.storage_key_secret_ref.is_none()
+                && !observed.secrets.present.contains(&SecretKind::Storage);
+            write(observed, desired, &store, &record, data, is_only_copy);
         }
         return;
     };
@@ -241,7 +243,8 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
     fallback.is_for_fault = reason.is_some_and(cluster::FallbackReason::is_fault);
     record.returns.follow(observed, fallback.active);
     fallback.returns = record.returns.clone();
-    write(observed, desired, &store, &record, data);
+    let is_only_copy = fallback.has_storage_key && fallback.faults.iter().any(|fault| fault.is_storage_key);
+    write(observed, desired, &store, &record, data, is_only_copy);
     if fallback.active {
         desired.set_template(template);
         observed.desired_workload = desired.workload_hash();
@@ -249,12 +252,20 @@ pub fn apply(observed: &mut Observed, desired: &mut Desired, sources: &Sources) 
     observed.kubernetes.fallback = Some(fallback);
 }
 
-fn write(observed: &mut Observed, desired: &mut Desired, store: &str, record: &Record, mut data: SecretData) {
+/// While the Secret may hold the only copy of the storage key, it outlives the TimCluster, as that key would.
+fn write(
+    observed: &mut Observed,
+    desired: &mut Desired,
+    store: &str,
+    record: &Record,
+    mut data: SecretData,
+    is_only_copy: bool,
+) {
     data.insert(
         RECORD_KEY.to_owned(),
         serde_json::to_vec(record).unwrap_or_default(),
     );
-    desired.add_secret(&observed.cluster, store, &data);
+    desired.add_secret(&observed.cluster, store, &data, is_only_copy);
     observed.desired = desired.hashes();
 }
 

@@ -190,12 +190,23 @@ impl Desired {
     }
 
     /// Adds a Secret that the cluster owns.
-    pub(crate) fn add_secret(&mut self, cluster: &TimCluster, name: &str, data: &SecretData) {
+    pub(crate) fn add_secret(
+        &mut self,
+        cluster: &TimCluster,
+        name: &str,
+        data: &SecretData,
+        is_retained: bool,
+    ) {
         let data: Value = data
             .iter()
             .map(|(key, value)| (key.as_str(), STANDARD.encode(value)))
             .collect();
-        let metadata = meta::cluster_metadata(cluster, name);
+        let mut metadata = meta::cluster_metadata(cluster, name);
+        if let Some(fields) = metadata.as_object_mut().filter(|_| is_retained) {
+            let protection = crate::ownership::missing_prune_protection(&Default::default());
+            fields.remove("ownerReferences");
+            fields.insert("annotations".to_owned(), protection.into_iter().collect());
+        }
         let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data});
         self.objects.insert(id_of(&secret), sealed(cluster, secret));
     }
