@@ -22,7 +22,8 @@ pub use admin::{
     RevokeInvitationArguments, RoomsAction, RoomsArguments,
 };
 pub use backup::{
-    BackupAction, BackupArguments, BackupListArguments, RestoreArguments, S3Options, VerifyArguments,
+    BackupAction, BackupArguments, BackupListArguments, CreateKeyArguments, RecoverKeysArguments,
+    RestoreArguments, S3Options, VerifyArguments,
 };
 pub use bench::{BenchArguments, BenchClients, BenchEncoding, BenchLoad, BenchPhase, BenchSyncBurst};
 pub use bulk_import::BulkImportArguments;

@@ -39,8 +39,56 @@ Examples
 Examples
   tim backup verify backups/monday                                  compare all checksums
   tim backup verify backups/monday --storage-key-file storage.key   also decrypt everything
+  tim backup verify backups/monday --recovery-key-file recovery.key
 The exit code is 3 if the backup lacks data that the cluster had lost.")]
     Verify(VerifyArguments),
+    /// Create the recovery key, which opens the cluster's later backups
+    #[command(before_help = "\
+Examples
+  kubectl tim backup create-key chat --recovery-key-file recovery.key -n chat
+The cluster gets only the public half. Keep the file apart from the cluster and the backups.")]
+    CreateKey(CreateKeyArguments),
+    /// Recreate a cluster's keys from a backup and the recovery key
+    #[command(before_help = "\
+Examples
+  kubectl tim backup recover-keys s3://backups/chat --recovery-key-file recovery.key --cluster chat -n chat
+  tim backup recover-keys backups --recovery-key-file recovery.key --to keys
+No existing key is replaced.")]
+    RecoverKeys(RecoverKeysArguments),
+}
+
+/// `tim backup create-key`.
+#[derive(Debug, Clone, Args)]
+pub struct CreateKeyArguments {
+    /// Cluster name; required if there is more than one. On Kubernetes, it need not exist yet
+    #[arg(value_name = "CLUSTER")]
+    pub cluster: Option<String>,
+    /// File for the private key; an existing one is used as it is
+    #[arg(long, value_name = "FILE")]
+    pub recovery_key_file: PathBuf,
+    /// Replace the cluster's recovery key; earlier backups still need the old one
+    #[arg(long)]
+    pub replace: bool,
+}
+
+/// `tim backup recover-keys`.
+#[derive(Debug, Clone, Args)]
+pub struct RecoverKeysArguments {
+    /// A backup, or the directory or s3://BUCKET/PREFIX above several, of which the newest is used
+    #[arg(value_name = "PLACE")]
+    pub place: String,
+    /// The file that tim backup create-key has written
+    #[arg(long, value_name = "FILE")]
+    pub recovery_key_file: PathBuf,
+    /// Create the Secrets for a TimCluster of this name
+    #[arg(long, value_name = "NAME", conflicts_with = "to")]
+    pub cluster: Option<String>,
+    /// Write the keys to files in this directory
+    #[arg(long, value_name = "DIRECTORY")]
+    pub to: Option<PathBuf>,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub s3: S3Options,
 }
 
 /// `tim backup list`.
@@ -60,9 +108,23 @@ pub struct VerifyArguments {
     /// The backup's directory, or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     pub place: String,
-    /// Storage key of the cluster that was backed up; without it, only checksums are compared
+    /// Storage key of the cluster that was backed up; without a key, only checksums are compared
     #[arg(long, value_name = "FILE")]
     pub storage_key_file: Option<PathBuf>,
+    /// Its recovery key, in place of the storage key
+    #[arg(long, value_name = "FILE", conflicts_with = "storage_key_file")]
+    pub recovery_key_file: Option<PathBuf>,
+    /// Record in this TimCluster that you have a copy of its storage key
+    #[arg(
+        long,
+        value_name = "NAME",
+        requires = "storage_key_file",
+        conflicts_with = "recovery_key_file"
+    )]
+    pub cluster: Option<String>,
+    /// Your copy of its federation key; --cluster requires it with spec.federation
+    #[arg(long, value_name = "FILE", requires = "cluster")]
+    pub federation_key_file: Option<PathBuf>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub s3: S3Options,
@@ -80,10 +142,13 @@ pub struct RestoreArguments {
     /// The cluster to restore; required if the manifests have more than one
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
-    /// Storage key of the cluster that was backed up
-    #[arg(long, value_name = "FILE")]
-    pub storage_key_file: PathBuf,
-    /// Its federation key; required with spec.federation
+    /// Recovery key of the cluster that was backed up, in place of the other keys
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["storage_key_file", "federation_key_file"])]
+    pub recovery_key_file: Option<PathBuf>,
+    /// Its storage key
+    #[arg(long, value_name = "FILE", required_unless_present = "recovery_key_file")]
+    pub storage_key_file: Option<PathBuf>,
+    /// Its federation key; required with the storage key and spec.federation
     #[arg(long, value_name = "FILE")]
     pub federation_key_file: Option<PathBuf>,
     /// Leave out damaged attachments, or with =all also damaged rows, and then exit with 3

@@ -198,13 +198,14 @@ Examples
   kubectl tim backup chat -n chat      back up to the bucket in spec.backup
   tim backup list backups              list the backups in a directory
   tim backup verify backups/monday     check a backup without restoring it
-A backup is encrypted, and does not contain the storage key. Keep a copy of the key.
+A backup is encrypted. Run tim backup create-key first, or keep a copy of the storage key.
 The exit code is 3 if the backup lacks data that the cluster had lost.")]
     Backup(BackupArguments),
     /// Create a local cluster from a backup
     #[command(before_help = "\
 Examples
   tim restore backups/monday chat.yaml --storage-key-file storage.key   then start it with tim up
+  tim restore backups/monday chat.yaml --recovery-key-file recovery.key
 The manifest may have other databases, engines and partitions than the cluster that was backed up.")]
     Restore(RestoreArguments),
     /// Replace the storage key or the key of a federated cluster, online

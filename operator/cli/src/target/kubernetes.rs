@@ -2,6 +2,7 @@
 
 mod backups;
 mod inspect;
+mod key_secrets;
 mod listener;
 mod node_command;
 mod volumes;

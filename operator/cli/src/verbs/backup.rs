@@ -4,12 +4,14 @@
 pub mod list;
 mod markers;
 pub(super) mod node;
+mod recovery;
 mod restore;
+mod verify;
 
 pub(super) use markers::{abandon_restores, check_restore_finished};
 pub use restore::run as restore;
 
-use crate::arguments::{BackupAction, BackupArguments, Global, S3Options, VerifyArguments};
+use crate::arguments::{BackupAction, BackupArguments, Global, S3Options};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
@@ -35,7 +37,15 @@ pub async fn run(
         Some(BackupAction::List(arguments)) => {
             return list::run(terminal, global, kubectl_plugin, arguments).await;
         }
-        Some(BackupAction::Verify(arguments)) => return verify(terminal, global, arguments).await,
+        Some(BackupAction::Verify(arguments)) => {
+            return verify::run(terminal, global, kubectl_plugin, arguments).await;
+        }
+        Some(BackupAction::CreateKey(arguments)) => {
+            return recovery::create_key(terminal, global, kubectl_plugin, arguments).await;
+        }
+        Some(BackupAction::RecoverKeys(arguments)) => {
+            return recovery::recover_keys(terminal, global, kubectl_plugin, arguments).await;
+        }
         None => {}
     }
     if means_kubernetes(global, kubectl_plugin) {
@@ -57,6 +67,11 @@ pub async fn run(
     if arguments.incremental {
         node.command.arg("--incremental");
     }
+    let folder = target.directory().cluster(&name);
+    if folder.recovery_key().exists() {
+        let key = recovery::read_text(&folder.recovery_key())?;
+        node.command.arg(format!("--recovery-key={}", key.trim()));
+    }
     node.configure(target.directory(), &cluster)?;
     let manifest = node.run(terminal, global).await?;
     show(
@@ -65,33 +80,18 @@ pub async fn run(
         &format!("{name}: backed up to {place}"),
         &manifest,
     )?;
-    let key = shown_path(&target.directory().cluster(&name).storage_key());
-    terminal.message(format!(
-        "A restore needs {key}, which is not in the backup. Keep a copy in a separate place."
-    ));
-    if cluster.spec.federation.is_some() {
-        let key = shown_path(&target.directory().cluster(&name).federation_key());
-        terminal.message(format!("It also needs {key}."));
+    if let Some(fingerprint) = manifest["recovery"]["fingerprint"].as_str() {
+        terminal.message(format!("The recovery key {fingerprint} opens it."));
+    } else {
+        let key = shown_path(&folder.storage_key());
+        terminal.message(format!(
+            "A restore needs {key}, which is not in the backup. Keep a copy in a separate place."
+        ));
+        if cluster.spec.federation.is_some() {
+            terminal.message(format!("It also needs {}.", shown_path(&folder.federation_key())));
+        }
     }
     check_whole(place, loss(&manifest))
-}
-
-async fn verify(terminal: &Terminal, global: &Global, arguments: &VerifyArguments) -> Outcome {
-    let place = &arguments.place;
-    let mut node = Node::new(terminal, "verify-backup", ("--from", place), &arguments.s3)?;
-    match &arguments.storage_key_file {
-        Some(file) => node.command.env("TIM_TRUST__STORAGE_KEY_FILE", file),
-        None => node.command.arg("--without-key"),
-    };
-    let manifest = node.run(terminal, global).await?;
-    let outcome = check_whole(place, loss(&manifest));
-    let verdict = match (outcome.is_ok(), &arguments.storage_key_file) {
-        (false, _) => "can be restored, but lacks data",
-        (true, Some(_)) => "intact, and the storage key opens it",
-        (true, None) => "all checksums match; add --storage-key-file to check the key too",
-    };
-    show(terminal, global, &format!("{place}: {verdict}"), &manifest)?;
-    outcome
 }
 
 /// Returns a manifest's loss, which version 0.3.0 did not record.

@@ -95,12 +95,15 @@ fn result(name: &str, status: &TimBackupStatus) -> Option<Outcome<String>> {
         BackupPhase::Failed => Some(Err(failure(status.phase_reason.as_deref().unwrap_or_default()))),
         BackupPhase::Completed => {
             let key = status.storage_key.clone().unwrap_or_default();
-            Some(Ok(format!(
-                "Backed up to {}\nA restore needs storage key {} from Secret {}. Keep a copy outside this namespace.",
-                status.location.as_deref().unwrap_or_default(),
-                key.id,
-                key.secret_name
-            )))
+            let need = match key.recovery_key {
+                Some(fingerprint) => format!("The recovery key {fingerprint} opens it."),
+                None => format!(
+                    "A restore needs storage key {} from Secret {}, which is lost with this namespace. Run kubectl tim backup create-key, or keep a copy.",
+                    key.id, key.secret_name
+                ),
+            };
+            let location = status.location.as_deref().unwrap_or_default();
+            Some(Ok(format!("Backed up to {location}\n{need}")))
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::terminal::Terminal;
 use crate::verbs::up::program;
 use serde_json::Value;
 use std::ffi::OsStr;
+use std::io::Write as _;
 use std::process::Stdio;
 use tim_catalogue::{Class, command_line, storage};
 use tim_crds::TimCluster;
@@ -21,6 +22,9 @@ pub(super) const IF_EMPTY: &str = "--if-empty";
 
 /// The exit code of `tim-node` for a complete backup that lacks data.
 const EXIT_LACKS_DATA: i32 = 3;
+
+/// What a pipe holds on every supported system. The longest key ring has 12 KB.
+const PIPE_BYTES: usize = 16 << 10;
 
 pub(crate) struct Node {
     pub(crate) command: Command,
@@ -66,6 +70,19 @@ impl Node {
             command.env(format!("TIM_BACKUP__S3__{key}"), value);
         }
         Ok(Self { command })
+    }
+
+    /// Passes a text through a pipe, and names that in a variable, so that it reaches no disk.
+    pub(super) fn pass_as_file(&mut self, variable: &str, text: &str) -> Outcome<()> {
+        let (reader, mut writer) = std::io::pipe().map_err(|error| Failure::unexpected(&error))?;
+        if text.len() > PIPE_BYTES {
+            return Err(Failure::usage("the key file is too large"));
+        }
+        writer
+            .write_all(text.as_bytes())
+            .map_err(|error| Failure::unexpected(&error))?;
+        self.command.stdin(reader).env(variable, "/dev/stdin");
+        Ok(())
     }
 
     /// Passes the configuration of a local cluster.

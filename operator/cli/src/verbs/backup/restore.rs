@@ -1,6 +1,7 @@
 //! `tim restore`: creates a local cluster from its manifests and a backup, without starting it.
 
 use super::node::{IF_EMPTY, Node};
+use super::recovery::{read_text, recover};
 use super::{markers, show};
 use crate::arguments::{Global, RestoreArguments};
 use crate::exit::Exit;
@@ -11,8 +12,8 @@ use crate::terminal::Terminal;
 use crate::verbs::up::{files, source_failure};
 use kube::ResourceExt as _;
 use serde_json::Value;
-use std::path::{Path, PathBuf};
-use tim_catalogue::{command_line, configuration, storage};
+use std::path::PathBuf;
+use tim_catalogue::{command_line, storage};
 use tim_crds::TimCluster;
 use tim_local::directory::{ClusterDirectory, LocalDirectory, RESERVED_NAMES};
 use tim_local::documents::{Loaded, Source};
@@ -51,7 +52,7 @@ async fn restore(
     let store = ObjectStore::new(directory.objects());
     let command = || Node::new(terminal, "restore", ("--from", &arguments.place), &arguments.s3);
     let mut node = command()?;
-    let keys = read_keys(arguments, &loaded.cluster, &folder)?;
+    let keys = read_keys(terminal, global, arguments, (&loaded.cluster, &folder)).await?;
     let _lock = lock(&folder, &name)?;
     let present = store
         .get::<TimCluster>(&name)
@@ -206,32 +207,38 @@ fn load(
 }
 
 /// Returns each key with the file in which the cluster keeps it.
-fn read_keys(
+#[tim_macros::boxed]
+async fn read_keys(
+    terminal: &Terminal,
+    global: &Global,
     arguments: &RestoreArguments,
-    cluster: &TimCluster,
-    folder: &ClusterDirectory,
+    (cluster, folder): (&TimCluster, &ClusterDirectory),
 ) -> Outcome<Vec<(PathBuf, Vec<u8>)>> {
-    let read = |file: &Path| {
-        let unreadable = |error: std::io::Error| {
-            Failure::new(
-                &configuration::UNREADABLE_FILE,
-                format!("{}: {error}", file.display()),
-            )
-        };
-        let text = tim_config::text::read(file).map_err(|error| unreadable(error).exit(Exit::Usage));
-        text.map(String::into_bytes)
-    };
-    let mut keys = vec![(folder.storage_key(), read(&arguments.storage_key_file)?)];
-    match (&arguments.federation_key_file, &cluster.spec.federation) {
-        (Some(file), Some(_)) => keys.push((folder.federation_key(), read(file)?)),
-        (None, None) => {}
-        _ => {
-            return Err(Failure::usage(
-                "--federation-key-file is required with spec.federation, and only then",
-            ));
+    let is_federated = cluster.spec.federation.is_some();
+    let mut keys = Vec::new();
+    if let Some(file) = &arguments.recovery_key_file {
+        let recovered = recover(terminal, global, (&arguments.place, &arguments.s3), file).await?;
+        keys.push((folder.storage_key(), recovered.files.storage.clone()));
+        keys.push((folder.recovery_key(), format!("{}\n", recovered.public)));
+        let federation = recovered.files.federation.clone().filter(|_| is_federated);
+        keys.extend(federation.map(|key| (folder.federation_key(), key)));
+    } else if arguments.federation_key_file.is_some() != is_federated {
+        return Err(Failure::usage(
+            "--federation-key-file is required with spec.federation, and only then",
+        ));
+    }
+    for (place, file) in [
+        (folder.storage_key(), &arguments.storage_key_file),
+        (folder.federation_key(), &arguments.federation_key_file),
+    ] {
+        if let Some(file) = file {
+            keys.push((place, read_text(file)?));
         }
     }
-    Ok(keys)
+    Ok(keys
+        .into_iter()
+        .map(|(place, key)| (place, key.into_bytes()))
+        .collect())
 }
 
 fn lock(folder: &ClusterDirectory, name: &str) -> Outcome<SupervisorLock> {
