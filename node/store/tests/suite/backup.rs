@@ -614,7 +614,10 @@ async fn stamps_on_postgres_are_comparable_only_within_one_history() {
         let chunks = view.chunks(CHUNK_BYTES).await.unwrap();
         let tokens = chunks.iter().find(|(table, _)| *table == 2).unwrap();
         let stamps = view.list(tokens, CHUNK_BYTES).await.unwrap().stamps;
-        assert_eq!(view.sum(tokens, CHUNK_BYTES).await.unwrap(), Some((1, stamps[0])));
+        assert_eq!(
+            view.sum(tokens, None, CHUNK_BYTES).await.unwrap(),
+            Some((1, stamps[0]))
+        );
         view.close().await;
         assert_eq!((stamps.len(), stamps == previous), (1, is_same), "{change}");
         previous = stamps;
