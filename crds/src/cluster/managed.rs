@@ -30,7 +30,7 @@ pub struct ManagedDatabases {
     #[schemars(range(min = 1, max = super::DATABASES_MAX))]
     pub max_count: Option<u32>,
     /// The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is
-    /// twice as large, plus 256Mi.
+    /// twice as large, plus 256Mi, and the default follows from the volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 16),

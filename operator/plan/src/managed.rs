@@ -81,6 +81,8 @@ pub struct Found {
     /// Whether an evaluation database has its volume, but has lost its StatefulSet, its Service, or a Secret
     /// of which the nodes have a copy.
     pub is_incomplete: bool,
+    /// The size of an evaluation database's volume.
+    pub volume: Option<String>,
     /// When the operator last changed it.
     pub updated: Option<Timestamp>,
 }
@@ -170,7 +172,7 @@ impl Inventory {
 
     /// Returns the cluster with its effective spec.
     pub fn merge<'a>(&self, cluster: &'a TimCluster) -> Cow<'a, TimCluster> {
-        merge(cluster, &self.ledger.databases)
+        merge(cluster, &self.ledger.databases, &self.objects)
     }
 
     pub fn presence(&self, database: &ManagedDatabaseStatus) -> Presence<'_> {
@@ -210,11 +212,15 @@ impl Ledger {
 /// Returns the cluster with its effective spec, for readers that have no [`Inventory`].
 pub fn effective(cluster: &TimCluster) -> Cow<'_, TimCluster> {
     let status = cluster.status.as_ref();
-    merge(cluster, status.map_or(&[], |status| &status.databases))
+    merge(cluster, status.map_or(&[], |status| &status.databases), &[])
 }
 
 /// Adds the managed databases that nodes must open to `spec.databases`, and selects Balanced mode.
-fn merge<'a>(cluster: &'a TimCluster, databases: &[ManagedDatabaseStatus]) -> Cow<'a, TimCluster> {
+fn merge<'a>(
+    cluster: &'a TimCluster,
+    databases: &[ManagedDatabaseStatus],
+    found: &[Found],
+) -> Cow<'a, TimCluster> {
     let Some(managed) = &cluster.spec.managed_databases else {
         return Cow::Borrowed(cluster);
     };
@@ -222,11 +228,13 @@ fn merge<'a>(cluster: &'a TimCluster, databases: &[ManagedDatabaseStatus]) -> Co
     merged.spec.partitioning.mode = PartitioningMode::Balanced;
     for database in databases {
         if database.weight.is_some() && !is_declared(cluster, &database.name) {
+            let mut same_name = found.iter().filter(|found| found.name == database.name);
+            let of_volume = same_name.find_map(|found| objects::evaluation_capacity(found.volume.as_ref()?));
             merged.spec.databases.push(Database {
                 name: database.name.clone(),
                 dsn_secret_ref: database.dsn_secret_ref.clone(),
                 weight: database.weight,
-                capacity: managed.capacity.clone(),
+                capacity: managed.capacity.clone().or(of_volume),
                 ..Database::default()
             });
         }
@@ -318,5 +326,32 @@ pub(crate) fn dsn_secret(cluster: &TimCluster, database: &str, has_template: boo
             name,
             key: DSN_KEY.to_owned(),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn evaluation_database_without_a_stated_capacity_takes_it_from_its_volume() {
+        for (stated, volume, expected) in [
+            (None, Some("2Gi"), Some("896Mi")),
+            (Some("70Gi"), Some("2Gi"), Some("70Gi")),
+            (None, None, None),
+        ] {
+            let spec = json!({"managedDatabases": {"count": 1, "capacity": stated}});
+            let cluster = TimCluster::new("chat", serde_json::from_value(spec).unwrap());
+            let mut inventory = Inventory::default();
+            inventory.objects.push(Found {
+                name: name(1),
+                volume: volume.map(str::to_owned),
+                ..Found::default()
+            });
+            inventory.adopt(&cluster, Timestamp::UNIX_EPOCH);
+            let merged = inventory.merge(&cluster);
+            assert_eq!(merged.spec.databases[0].capacity.as_deref(), expected);
+        }
     }
 }

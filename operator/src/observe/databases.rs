@@ -248,7 +248,13 @@ impl Parts {
         if claim.is_some_and(|claim| claim.deletion_timestamp.is_some()) {
             return None;
         }
+        let requests = self
+            .claim
+            .as_ref()
+            .and_then(|claim| claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref());
+        let volume = requests.and_then(|requests| Some(requests.get("storage")?.0.clone()));
         Some(Found {
+            volume: Some(volume.unwrap_or_else(|| objects::evaluation_volume(cluster))),
             is_incomplete: set.is_none() || service.is_none(),
             ..objects::found(cluster, database, None, set.or(claim)?, Some(wanted))
         })

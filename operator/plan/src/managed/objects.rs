@@ -79,6 +79,7 @@ pub fn found(
             wanted["metadata"]["annotations"][labels::ANNOTATION_DESIRED].as_str() != applied
         }),
         is_incomplete: false,
+        volume: None,
         updated: annotation(live, labels::ANNOTATION_UPDATED).and_then(|time| time.parse().ok()),
     }
 }
@@ -232,6 +233,12 @@ pub fn evaluation_volume(cluster: &TimCluster) -> String {
         ),
         None => DEFAULT_VOLUME.to_owned(),
     }
+}
+
+/// Reverses [`evaluation_volume`].
+pub(super) fn evaluation_capacity(volume: &str) -> Option<String> {
+    let mebibytes = (quantity::nanos(volume)? / (1_000_000_000 << 20) - VOLUME_RESERVE_MEBIBYTES) / 2;
+    (mebibytes > 0).then(|| format!("{mebibytes}Mi"))
 }
 
 /// Returns the StatefulSet of an evaluation database: one PostgreSQL pod that complies with the restricted
