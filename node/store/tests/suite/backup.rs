@@ -1,7 +1,9 @@
 //! Snapshots of several databases, and restores into other layouts and engines.
 
+mod chunks;
 mod consistency;
 mod indexes;
+mod keys;
 mod packed;
 mod tables;
 

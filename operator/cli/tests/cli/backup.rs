@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod kills;
+mod recovery;
 
 use crate::common::{Place, ensure_node_program, schema};
 use serde_json::{Value, json};

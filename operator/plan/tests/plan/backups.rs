@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 pub(crate) mod advice;
+mod keys;
 mod restores;
 mod verifications;
 mod world;
