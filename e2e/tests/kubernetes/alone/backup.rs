@@ -75,7 +75,8 @@ async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Re
 struct Saved {
     namespace: String,
     backup_name: String,
-    key: Secret,
+    /// Holds the recovery key.
+    directory: tempfile::TempDir,
     /// Each person's acknowledged messages before the backup was requested.
     acknowledged: Vec<usize>,
     /// Each person's account ID and history after the chat.
@@ -116,6 +117,11 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
         "drain": {"timeoutSeconds": 10},
         "pod": {"terminationGracePeriodSeconds": 40},
     });
+    let directory = tempfile::tempdir()?;
+    let created = sandbox
+        .tim(&["backup", "create-key", "chat", &recovery_key_option(&directory)])
+        .await?;
+    ensure!(created.success, "{created:?}");
     let cluster = Cluster::apply(sandbox, spec).await?;
     cluster.until_serving(2).await?;
     let server = cluster.service().await?;
@@ -145,10 +151,11 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
     let point = status.point_in_time.context("no point in time")?;
     Box::pin(until_metrics(sandbox, point.0.as_second())).await?;
     let backup_name = status.backup_name.context("no name")?;
-    let key = status.storage_key.context("no key")?;
+    let key = status.storage_key.and_then(|key| key.recovery_key);
+    let key = key.context("no recovery key")?;
     ensure!(status.location == Some(format!("s3://{}/eu/chat/{backup_name}", Seaweed::BUCKET)));
     ensure!(
-        output.stdout.contains(&backup_name) && output.stdout.contains(&key.id),
+        output.stdout.contains(&backup_name) && output.stdout.contains(&key),
         "{output:?}"
     );
 
@@ -163,7 +170,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
     Ok(Saved {
         namespace: sandbox.namespace.clone(),
         backup_name,
-        key: sandbox.api::<Secret>().get(&key.secret_name).await?,
+        directory,
         acknowledged,
         accounts: histories(&log_in(&server).await?).await?,
         attachment,
@@ -315,6 +322,8 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
     let name = status.and_then(|status| status.backup_name).context("its name")?;
     ensure!(seaweed.has_directory(&name)?);
 
+    let endless = cluster.patch(json!({"backup": {"schedule": "@daily"}})).await;
+    ensure!(endless.is_err(), "a new schedule needs a retention");
     let policy = json!({"schedule": "* * * * *", "retention": {"keepLast": 1}});
     cluster.patch(json!({"backup": policy})).await?;
     until(&backups, "earlier", "its expiry", |backup| backup.is_none()).await?;
@@ -325,6 +334,35 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
     let all = backups.list(&Default::default()).await?.items;
     // Another minute may have begun, so there can be a third.
     ensure!(all.len() >= 2 && !seaweed.has_directory(&name)?, "{all:?}");
+    Ok(())
+}
+
+fn recovery_key_option(directory: &tempfile::TempDir) -> String {
+    format!("--recovery-key-file={}/recovery.key", directory.path().display())
+}
+
+/// Recreates the Secrets from the recovery key and the bucket.
+async fn recover_keys(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result<()> {
+    let mut options = vec![
+        format!("s3://{}/eu/chat", Seaweed::BUCKET),
+        format!(
+            "--s3-endpoint={}",
+            s3["endpoint"].as_str().context("no endpoint")?
+        ),
+        recovery_key_option(&saved.directory),
+    ];
+    for (name, value) in [
+        ("access-key-id", Seaweed::KEY_ID),
+        ("secret-access-key", Seaweed::SECRET_KEY),
+    ] {
+        let file = saved.directory.path().join(name);
+        std::fs::write(&file, value)?;
+        options.push(format!("--s3-{name}-file={}", file.display()));
+    }
+    let mut arguments = vec!["backup", "recover-keys", "--cluster=chat", NO_TIMEOUT];
+    arguments.extend(options.iter().map(String::as_str));
+    let output = sandbox.tim(&arguments).await?;
+    ensure!(output.success, "{output:?}");
     Ok(())
 }
 
@@ -342,8 +380,7 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
     ensure!(sandbox.api::<Secret>().get_opt("chat-storage").await?.is_none());
     ensure!(cluster.pods().await?.is_empty());
 
-    let key = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "chat-storage"}, "data": saved.key.data});
-    sandbox.apply(&key.to_string()).await?;
+    Box::pin(recover_keys(sandbox, s3, saved)).await?;
     let failed = cluster.until_condition("Degraded", "True", "TIM-S15").await?;
     ensure!(failed.message.contains("mistyped"), "{failed:?}");
     let status = cluster.get().await?.status.context("no status")?;

@@ -338,6 +338,24 @@ fn a_revision_reaches_other_pods_only_after_its_canary() {
 }
 
 #[test]
+fn the_only_copy_of_the_storage_key_outlives_the_cluster() {
+    let mut world = Table::read().world(false);
+    let is_owned = |world: &mut World| {
+        world.rest();
+        let id = tim_plan::action::ObjectId::new("Secret", "chat-last-working");
+        world.observe().1.get(&id).unwrap()["metadata"]["ownerReferences"].is_array()
+    };
+    assert!(is_owned(&mut world));
+    let key = world.secrets.remove("chat-storage").unwrap();
+    assert!(!is_owned(&mut world));
+    world.secrets.insert("chat-storage".to_owned(), key);
+    assert!(is_owned(&mut world));
+    let (_, other, _) = &Table::read().secrets["chat-storage"];
+    overwrite(&mut world, "chat-storage", other);
+    assert!(!is_owned(&mut world));
+}
+
+#[test]
 fn a_value_replaces_its_copy_once_it_has_worked() {
     let table = Table::read();
     let mut world = table.world(false);

@@ -4,8 +4,8 @@
 use super::mutation::{bounded, mutated};
 use bytes::Bytes;
 use tim_backup_format::{
-    Catalogue, Cell, Cipher, Delta, Encoded, FORMAT, Files, Inventory, Key, Manifest, ManifestFile, Record,
-    Tally, segment,
+    Catalogue, Cell, Cipher, Delta, Encoded, FORMAT, Files, Inventory, Key, KeyFiles, Manifest, ManifestFile,
+    Record, RecoveryKey, RecoveryPublicKey, Tally, segment,
 };
 
 pub(super) fn check(bytes: &[u8]) {
@@ -27,6 +27,7 @@ pub(super) fn check(bytes: &[u8]) {
     check_object::<Inventory>(bytes);
     check_changed_manifest(&cipher, bytes);
     check_changed_segment(&cipher, bytes);
+    check_changed_keys(bytes);
 }
 
 fn check_object<T: Encoded + PartialEq>(bytes: &[u8]) {
@@ -77,5 +78,25 @@ fn check_changed_segment(cipher: &Cipher, changes: &[u8]) {
     if let Ok(decrypted) = cipher.decrypt(0, changed.clone()) {
         assert_eq!(decrypted, plain);
         assert_eq!(segment::check("", &changed).is_ok(), changed == valid);
+    }
+}
+
+/// Changed keys are refused unless they still mean the same.
+fn check_changed_keys(changes: &[u8]) {
+    let text = String::from_utf8_lossy(changes);
+    let _ = (RecoveryKey::parse(&text), RecoveryPublicKey::parse(&text));
+    let key = RecoveryKey::new([1; 32]);
+    let files = KeyFiles {
+        storage: "ring".to_owned(),
+        federation: None,
+    };
+    let encrypted = key
+        .public_key()
+        .and_then(|public| public.encrypt(&files, "id", [2; 32]));
+    let valid = serde_json::to_vec(&encrypted.expect("a key")).expect("plain data");
+    if let Ok(changed) = serde_json::from_slice(&mutated(&valid, changes))
+        && let Ok(decrypted) = key.decrypt(&changed, "id")
+    {
+        assert_eq!(decrypted.storage, files.storage);
     }
 }
