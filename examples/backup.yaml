@@ -1,4 +1,5 @@
 # A cluster with nightly backups, and one backup on request. See docs/how-to/backup.md.
+# Also run: kubectl tim backup create-key chat --recovery-key-file recovery.key
 # Replace the keys, the bucket and the endpoint with your own. `tim up` skips spec.backup and the TimBackup.
 apiVersion: v1
 kind: Secret

@@ -1,5 +1,5 @@
 # A new cluster that starts from a backup. Kubernetes only; see docs/how-to/restore.md.
-# It needs the Secrets chat-storage (the backup's storage key), chat-backup (examples/backup.yaml) and
+# It needs the Secrets chat-storage (see docs/how-to/backup-keys.md), chat-backup (examples/backup.yaml) and
 # chat-d0 (an empty database; examples/postgresql.yaml).
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
