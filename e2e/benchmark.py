@@ -202,6 +202,8 @@ def add_aged_parts(add_parser: AddParser) -> None:
     part = add_repeated(add_parser, packed, "compare a year of history in blocks with the same history as rows", old)
     part.set_defaults(nodes=1, clients="app")
     part.add_argument("--parts", nargs="*", choices=PARTS, default=list(PARTS), help="to measure besides packing itself")
+    part.add_argument("--busy-rate", type=positive, default=500, help="messages/s of the app in the part traffic")
+    part.add_argument("--pairs", type=positive, default=200, help="that send bare messages in the part traffic")
     part = add_parser("soak", parents=[old], help="check that memory and latency stay level for an hour")
     part.set_defaults(part=soak, nodes=3)
     part.add_argument("--minutes", type=positive, default=60)

@@ -8,9 +8,10 @@ import statistics
 import sys
 import time
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
-from . import aged, chat_text
+from . import aged, chat_text, direct
 from . import aged_jobs as jobs
 from .aged_data import YEAR_SECONDS, Conversation, call, send
 from .aged_site import AgedSite, aged_site, cached_history
@@ -22,10 +23,13 @@ from .seed import PASSWORD, Accounts
 from .servers import Server, require_success
 from .support import Figures, run
 
-PARTS = ("reads", "backup", "restore", "split", "rotation", "growth", "beside")
+DURATIONS = ("reads", "backup", "restore", "split", "rotation")
+PARTS = (*DURATIONS, "growth", "beside", "traffic")
+NO_PACKING: Figures = {"storage": {"pack_after_days": 0}}
 PACKING: Figures = {"storage": {"pack_after_days": 1}}
 PAGES, PAGE_MESSAGES, SEARCH_REQUESTS = 40, 50, 10
 GROWTH_ROUNDS, GROWTH_PAIRS = 8, 50
+BESIDE_PHASES = 3
 # Autovacuum keeps its thresholds, and only looks more often, because a round takes seconds instead of hours.
 NAP_SECONDS = 1
 
@@ -66,7 +70,7 @@ def pack(site: AgedSite) -> Values:
 def reads(site: AgedSite) -> dict[str, float]:
     """Reads the largest room from an empty cache, and returns milliseconds."""
     room = site.history.conversations[0]
-    site.restart({"search": {"requests_per_minute": 0}})
+    site.restart({"search": {"requests_per_minute": 0}, **NO_PACKING})
     (room_id,) = call(site.server, "POST", "import/lookup", {"rooms": [room.accounts.named(room.room)]})["rooms"]
     with closing(Session(site.nodes[0].ports["client"], room.sender(0)["name"], PASSWORD)) as session:
 
@@ -120,30 +124,61 @@ def growth(site: AgedSite) -> Values:
     return {"Growth per message, bytes": (sizes[-1] - sizes[-1 - rounds]) / (rounds * count * GROWTH_PAIRS)}
 
 
-def beside(site: AgedSite) -> Values:
-    """The setting needs a restart, so packing begins before the clients connect."""
-    options = site.options
-    steps = [Step("Warm-up", options.rate, RAMP_WARM_UP), Step("No job", options.rate, f"{options.seconds}s")]
-    _, usual = run_app(site.server, "--clients app", steps)
-    site.restart(PACKING)
+def chat_p99(site: AgedSite, config: Figures) -> list[float]:
+    """Restarts the node, and returns the delivery p99 of each phase that ends before a first packing does."""
+    options, has_ended = site.options, list[bool]()
+    site.evict()
+    site.restart(config)
 
-    def work() -> str:
-        if tally(site):
-            sys.exit("packing ended before it could be measured. Raise --messages.")
-        return await_scan(site)
+    def begin_phase() -> None:
+        has_ended.append(config == PACKING and bool(tally(site)))
 
-    values = aged.beside(site, "packing", work, options.seconds, usual.p99())
-    return {**values, "CPU per app message, ms": usual.cpu_milliseconds("node", "database")}
+    steps = [Step("Chat", options.rate, f"{options.seconds}s", begin_phase)] * BESIDE_PHASES
+    last = Step("End", options.rate, "1s", begin_phase)
+    phases = run_app(site.server, "--clients app", [Step("Warm-up", options.rate, RAMP_WARM_UP), *steps, last])
+    if failed := sum(phase.figures["refused"] + phase.requests("errors") for phase in phases):
+        site.server.fail(f"{failed} requests failed")
+    return [phase.p99() for phase, is_late in zip(phases[1:-1], has_ended[1:], strict=True) if not is_late]
+
+
+def beside(site: AgedSite) -> Rows:
+    """Runs the same chat without packing, and during the first packing, which begins with the node's start."""
+    usual, during = chat_p99(site, NO_PACKING), chat_p99(site, PACKING)
+    if not during:
+        sys.exit("packing ended before it could be measured. Raise --messages.")
+    yield compared("delivery p99 during the first packing, ms", statistics.median(usual), statistics.median(during))
+
+
+def traffic(site: AgedSite, config: Figures) -> dict[str, float]:
+    """Measures new messages in the steady state of a setting."""
+    options, users = site.options, direct.pairs(site.options)
+    site.restart(config)
+    await_scan(site)
+    site.server.seed(users.records(), users.friendships(2))
+    steps = [Step("Warm-up", options.rate, RAMP_WARM_UP), Step("App", options.busy_rate, f"{options.seconds}s")]
+    _, app = run_app(site.server, "--clients app", steps)
+    return {
+        "CPU per app message, ms": app.cpu_milliseconds("node", "database"),
+        "bare messages/s": direct.send(site.server, "--window 1")["Messages/s"],
+    }
+
+
+def compared(title: str, unpacked: float, in_blocks: float) -> tuple[str, Values]:
+    return title, {"Unpacked": unpacked, "Packed": in_blocks, "Ratio": in_blocks / unpacked}
 
 
 def packed(options: argparse.Namespace, root: Path) -> None:
     unpacked, servers = cached_history(options, root), list[Server]()
     print(chat_text.describe())
 
-    def on_a_copy(cache: Path) -> dict[str, float]:
-        with aged_site(options, root, cache) as site:
-            servers.append(site.server)
-            return durations(site)
+    def on_a_copy(cache: Path, config: Figures) -> dict[str, float]:
+        found: dict[str, float] = {}
+        for parts, part in ((DURATIONS, durations), (("traffic",), partial(traffic, config=config))):
+            if any(name in options.parts for name in parts):
+                with aged_site(options, root, cache) as site, site.server.case():
+                    servers.append(site.server)
+                    found |= part(site)
+        return found
 
     def measure() -> Rows:
         in_blocks = root / "packed"
@@ -152,15 +187,17 @@ def packed(options: argparse.Namespace, root: Path) -> None:
             site.start()
             yield "packing", pack(site)
         run("mv", site.directory, in_blocks)
-        as_rows = on_a_copy(unpacked)
-        for title, value in on_a_copy(in_blocks).items():
-            base = as_rows.get(title, math.nan)
-            yield title, {"Unpacked": base, "Packed": value, "Ratio": value / base}
-        for name, part, cache in (("growth", growth, in_blocks), ("beside", beside, unpacked)):
-            if name in options.parts:
-                with aged_site(options, root, cache) as site, site.server.case():
-                    servers.append(site.server)
-                    yield name, part(site)
+        as_rows = on_a_copy(unpacked, NO_PACKING)
+        for title, value in on_a_copy(in_blocks, PACKING).items():
+            yield compared(title, as_rows.get(title, math.nan), value)
+        if "growth" in options.parts:
+            with aged_site(options, root, in_blocks) as site, site.server.case():
+                servers.append(site.server)
+                yield "growth", growth(site)
+        if "beside" in options.parts:
+            with aged_site(options, root, unpacked) as site, site.server.case():
+                servers.append(site.server)
+                yield from beside(site)
         shutil.rmtree(in_blocks)
 
     repeat(options.runs, measure)
