@@ -1,7 +1,7 @@
 //! Gives up the damaged and missing rows of a database, for `tim repair`.
 //!
-//! It reads every served row without a lock, and repeats a step that has found something in a transaction that
-//! writes. So it runs beside the nodes or without them, and can be interrupted.
+//! It reads every served row without a lock, and repeats a step that has found something in a transaction
+//! that writes. So it runs beside the nodes or without them, and can be interrupted.
 
 use serde::Serialize;
 use tim_catalogue::storage::DAMAGED_ROW;
@@ -134,7 +134,8 @@ impl Scan<'_> {
             self.findings.repaired_rows += done.rebuilt;
             self.findings.remaining_rows += done.left;
             if done.lost + done.rebuilt + done.left > 0 {
-                let (first, last) = (behind.0 + 1, done.next.unwrap_or(behind).0);
+                let first = behind.0 + 1;
+                let Seq(last) = done.next.unwrap_or(behind);
                 let conversation = shown_conversation(key);
                 self.log(&format!(
                     "damaged or missing messages at {conversation}, among {first} to {last}"

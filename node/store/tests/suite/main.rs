@@ -60,6 +60,7 @@ mod poolers;
 mod push;
 mod read;
 mod released;
+mod repair;
 mod repartition;
 mod replication;
 mod report;

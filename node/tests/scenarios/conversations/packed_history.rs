@@ -1,9 +1,11 @@
 //! A node packs old messages. Offline delivery and history continue as before.
 
+use crate::support::administered::Administered;
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::repartition::{self, split_request};
 use crate::support::{TestCluster, operator, sqlite};
-use serde_json::json;
+use serde_json::{Value, json};
+use std::path::Path;
 
 #[tim_macros::scenario]
 async fn device_that_returns_after_months_gets_its_packed_messages() {
@@ -51,4 +53,40 @@ async fn device_that_returns_after_months_gets_its_packed_messages() {
     let mut history = texts(late.newest(DIRECT_HISTORY, &alice, 50).await);
     history.reverse();
     assert_eq!(history, sent);
+}
+
+#[tim_macros::scenario]
+async fn deletion_passes_over_a_damaged_message_and_ends_after_its_repair() {
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let mut it = Administered::start_on(cluster, "[accounts.deletion]\nsettle_seconds = 8\n").await;
+    let (alice, bob) = it.cluster.friends("alice", "bob").await;
+    let mut sender = it.cluster.login(0, "alice").await;
+    for text in ["before", "damaged", "after"] {
+        sender.send_text(&bob, text).await;
+    }
+    let file = it.cluster.directory.path().join("data/d0.db");
+    sqlite::query(
+        &file,
+        "UPDATE tim_message SET sealed = substr(sealed, 1, 40) WHERE seq = 4",
+    );
+
+    assert_eq!(
+        it.api("DELETE", &format!("/accounts/{alice}"), Value::Null)
+            .await
+            .0,
+        202
+    );
+    it.cluster
+        .until_status(0, "the report of the damage", |status| {
+            status["jobs"].to_string().contains("TIM-S114")
+        })
+        .await;
+    let intact = "SELECT 1 FROM tim_message WHERE kind = 1 AND seq <> 4";
+    assert!(sqlite::query(&file, intact).is_empty());
+
+    it.cluster.terminate(0).await;
+    it.cluster.subcommand(&[], Path::new("repair")).unwrap();
+    it.cluster.run(0).await;
+    it.await_deletions(0).await;
+    assert!(sqlite::query(&file, "SELECT 1 FROM tim_message WHERE kind = 1").is_empty());
 }

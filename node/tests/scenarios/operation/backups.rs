@@ -149,7 +149,7 @@ fn init_container_reports_skipped_damage(place: &Path) {
 }
 
 #[tim_macros::scenario]
-async fn guide_resumes_delivery_after_a_missing_message() {
+async fn repair_resumes_delivery_after_a_missing_message() {
     let mut cluster = TestCluster::start(1, &["d0"]).await;
     let file = cluster.directory.path().join("data/d0.db");
     let (_, bob) = cluster.friends("alice", "bob").await;
@@ -165,14 +165,17 @@ async fn guide_resumes_delivery_after_a_missing_message() {
         &file,
         "DELETE FROM tim_message WHERE seq = (SELECT max(seq) - 1 FROM tim_message)",
     );
-    let guide = include_str!("../../../../docs/reference/damaged-backups.md");
-    let statement = &guide[guide.find("UPDATE tim_member").unwrap()..];
-    sqlite::query(&file, statement.split_once(';').unwrap().0);
+    let found = cluster.subcommand(&["repair"], Path::new("--dry-run"));
+    assert!(found.unwrap_err().contains("TIM-S244"));
+    cluster.subcommand(&[], Path::new("repair")).unwrap();
 
     cluster.run_all().await;
     let mut alice = cluster.login(0, "alice").await;
     alice.send_text(&bob, "new").await;
-    assert_eq!(cluster.login(0, "bob").await.offline_texts().await, ["new"]);
+    assert_eq!(
+        cluster.login(0, "bob").await.offline_texts().await,
+        ["kept", "new"]
+    );
     assert_eq!(
         texts(alice.newest(DIRECT_HISTORY, &bob, 10).await),
         ["new", "kept"]

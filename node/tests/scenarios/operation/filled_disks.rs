@@ -1,4 +1,4 @@
-//! Repartitions when a PostgreSQL database that serves chat has run out of space.
+//! Repartitions and other bulk jobs when a PostgreSQL database that serves chat has run out of space.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
@@ -122,4 +122,54 @@ async fn move_from_a_full_source_brings_its_chats_back() {
         server.sql_in(&source, query).unwrap() != "0"
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root and a database server"]
+async fn packing_leaves_the_last_space_to_chat() {
+    let disk = SmallDisk::mount(256);
+    let server = Server::start_below(Kind::Postgres, disk.path()).unwrap();
+    let name = server.create_database().unwrap();
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    replace_file(&cluster.directory.path().join("dsn/d0"), &server.dsn(&name));
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut alice = cluster.login(0, "alice").await;
+    // Such a message gets a block of its own, which is not compressed.
+    let large = "x".repeat(70_000);
+    for _ in 0..100 {
+        alice.send_text(&bob, &large).await;
+    }
+    let age = "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000";
+    server.sql_in(&name, age).unwrap();
+    cluster.storage = "pack_after_days = 30\n";
+
+    // The reserve does not fit; it fits, but the blocks do not.
+    for mebibytes in [3, FREE_MEBIBYTES] {
+        cluster.kill(0);
+        disk.leave(mebibytes);
+        cluster.run_all().await;
+        cluster
+            .until_status(0, "the job waits", |status| {
+                status["jobs"].to_string().contains("TIM-S243")
+            })
+            .await;
+        let reserves = "SELECT count(*) FROM pg_class WHERE relname = 'space_reserve'";
+        eventually("the release of the reserve", async || {
+            server.sql_in(&name, reserves).unwrap() == "0"
+        })
+        .await;
+        let mut alice = cluster.login(0, "alice").await;
+        for _ in 0..10 {
+            alice.send_text(&bob, &large).await;
+        }
+    }
+    cluster.kill(0);
+    disk.free();
+    cluster.run_all().await;
+    cluster
+        .until_status(0, "the end of the scan", |status| {
+            status["databases"][0]["history"]["packed"] == 102
+        })
+        .await;
 }

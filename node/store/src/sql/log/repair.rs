@@ -175,7 +175,8 @@ impl Repair {
                 break;
             }
             done.next = Some(stored.seq);
-            let (key, timestamp_ns) = (MessageKey(stored.key), stored.timestamp_ns);
+            let key = MessageKey(stored.key);
+            let timestamp_ns = stored.timestamp_ns;
             match self.condition(transaction.database.hashed_entry(&self.key.1, stored))? {
                 Condition::Intact(_) => {}
                 Condition::Unreadable { is_counted } => done.left += u64::from(is_counted),

@@ -1,6 +1,7 @@
 //! Backups and restores of conversations that disagree with their entries.
 
 use tim_store::backup::CheckPosition;
+use tim_store::repair::{self, Findings, Options};
 use tim_store::{Removal, erase};
 
 use super::*;
@@ -38,12 +39,8 @@ async fn disagreements(store: &Store) -> Vec<String> {
     found
 }
 
-/// Returns the guide's statement that accepts the loss of old messages.
-fn acceptance() -> &'static str {
-    let guide = include_str!("../../../../../docs/reference/damaged-backups.md");
-    let statements = &guide[guide.find("DELETE FROM tim_trimmed").unwrap()..];
-    statements.split_once("```").unwrap().0
-}
+/// Stands for `tim repair` in a list of statements.
+const REPAIR: &str = "repair";
 
 async fn backup_finds_each_kind_of_disagreement(engine: Engine) {
     let (databases, store, _) = with_chat(engine).await;
@@ -60,16 +57,24 @@ async fn backup_finds_each_kind_of_disagreement(engine: Engine) {
             "DELETE FROM tim_message WHERE seq = 1",
             Some("messages are missing"),
         ),
-        (acceptance(), None),
+        (REPAIR, None),
         (
             "UPDATE tim_conversation SET slot = slot + 1, head = 0",
             Some("row is missing"),
         ),
         ("UPDATE tim_conversation SET slot = slot - 1, head = 3", None),
         ("DELETE FROM tim_message", Some("messages are missing")),
-        (acceptance(), None),
+        (REPAIR, None),
     ] {
-        raw.run(change).await;
+        if change == REPAIR {
+            let database = store.database(&database_name("d0")).unwrap();
+            let findings = &mut Findings::default();
+            repair::run(&database, Options::default(), findings)
+                .await
+                .unwrap();
+        } else {
+            raw.run(change).await;
+        }
         let found = disagreements(&store).await;
         assert_eq!(
             found.len(),

@@ -29,7 +29,8 @@ fn exec_arguments(pod: &Pod) -> Option<Vec<String>> {
         .find(|container| container.name == CONTAINER)?
         .args
         .as_ref()?;
-    let (namespace, name) = (pod.namespace()?, pod.name_any());
+    let namespace = pod.namespace()?;
+    let name = pod.name_any();
     let exec = [
         "exec",
         "--namespace",
