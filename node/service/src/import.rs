@@ -72,25 +72,31 @@ impl Importer {
         Ok(())
     }
 
+    /// Fails while a database needs its remaining disk space for chat.
+    #[crate::boxed]
+    pub async fn admit_bytes(&self, bytes: usize) -> Result<(), Error> {
+        let databases = &self.runtime.databases;
+        let map = databases.map();
+        for name in map.databases() {
+            // A database that is down fails only the records that need it.
+            if let Err(report) = databases.admit_bulk(name, bytes as u64).await
+                && *report.cause() == SPACE_LEFT_TO_CHAT
+            {
+                return Err(Error::Unavailable(
+                    &SPACE_LEFT_TO_CHAT,
+                    report.observed().to_owned(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Imports, validates or compares JSON Lines. The caller holds the permit of [`Self::admit_import`].
     #[crate::boxed]
     pub async fn import(&self, body: &[u8], mode: Mode, options: Options) -> Result<BatchResult, Error> {
         let lines = lines(body)?;
         if matches!(mode, Mode::Apply) {
-            let databases = &self.runtime.databases;
-            let map = databases.map();
-            for name in map.databases() {
-                let admitted = databases.admit_bulk(name, body.len() as u64).await;
-                // A database that is down fails only the records that need it.
-                if let Err(report) = admitted
-                    && *report.cause() == SPACE_LEFT_TO_CHAT
-                {
-                    return Err(Error::Unavailable(
-                        &SPACE_LEFT_TO_CHAT,
-                        report.observed().to_owned(),
-                    ));
-                }
-            }
+            self.admit_bytes(body.len()).await?;
         }
         let mut records = Vec::with_capacity(lines.len());
         let mut invalid = Vec::new();

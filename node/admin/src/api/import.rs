@@ -98,6 +98,10 @@ pub(super) async fn import(
 /// Imports the lines. Returns the summary and the created accounts.
 #[crate::boxed]
 async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<AccountId>), Problem> {
+    service
+        .importer
+        .admit_bytes(lines.iter().map(String::len).sum())
+        .await?;
     let mut imported = Imported::default();
     let mut made = Vec::new();
     for (index, line) in lines
