@@ -1,5 +1,5 @@
 # examples/own-databases.yaml in Declarative mode: the operator moves data until the partition map matches `layout`.
-# Applied over that example, it moves the slots 262144 to 524287 from d0 to d1. See docs/how-to/split.md.
+# Applied over that example, it plans to move the slots 262144 to 524287 from d0 to d1. See docs/how-to/split.md.
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
 metadata:

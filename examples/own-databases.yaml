@@ -1,7 +1,7 @@
 # examples/chat.yaml on two databases that you operate, with slots that you move by hand. Works both locally and on Kubernetes.
 #
-# Locally (`cargo tim up examples/own-databases.yaml`), no Secrets are needed: each database is a SQLite file under .tim/chat/data.
-# On Kubernetes, the Secrets chat-d0 and chat-d1 hold the DSNs. examples/postgresql.yaml creates them and the databases.
+# The Secrets chat-d0 and chat-d1 hold the DSNs. On Kubernetes, examples/postgresql.yaml creates them and the databases.
+# Locally, run `cargo tim up examples/own-databases.yaml examples/sqlite.yaml`.
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
 metadata:

@@ -138,7 +138,7 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.defaults) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode != 'Manual'").message(
         "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced"
     ),
-    validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.balance) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'").message(
+    validation = Rule::new("!has(self.partitioning) || !has(self.partitioning.balance) || has(self.managedDatabases) || has(self.partitioning.mode) && (self.partitioning.mode == 'Balanced' || self.partitioning.mode == 'Declarative' && has(self.partitioning.balance.approvedPlan) && self.partitioning.balance.approval != 'Manual' && !has(self.partitioning.balance.maintenanceWindows) && !has(self.partitioning.balance.spareThresholdPercent))").message(
         "TIM-C102 partitioning.balance has no effect without mode: Balanced"
     ),
     validation = Rule::new("has(self.dataCenter) || has(self.federation) || self.listeners.all(l, l.name != 'border')").message(

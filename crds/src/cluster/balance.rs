@@ -17,8 +17,8 @@ pub struct Balance {
     /// With Manual, a plan waits until `approvedPlan` names it.
     #[serde(default)]
     pub approval: PlanApproval,
-    /// The `status.balance.plan.id` of the plan that may run. It approves no other plan, and only Manual
-    /// approval needs it.
+    /// The `status.balance.plan.id` of the plan that may run. Only Manual approval needs it, and the first
+    /// plan of Declarative mode (`status.layoutPlan.awaitsApproval`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 13), regex(pattern = r"^plan-[0-9a-f]{8}$"))]
     pub approved_plan: Option<String>,

@@ -290,6 +290,9 @@ pub struct LayoutPlan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 200)))]
     pub steps: Vec<String>,
+    /// After a switch to Declarative mode, the ID that `balance.approvedPlan` must name before a step runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaits_approval: Option<String>,
 }
 
 /// A range of the map.

@@ -1,4 +1,4 @@
-//! Resolves the databases of a local cluster. A database without a Secret is a SQLite file.
+//! Resolves the databases of a local cluster.
 
 use crate::directory::{ClusterDirectory, FOLDER};
 use crate::file::{FileError, Readers, create_folder, read_optional, remove_file, write_if_changed};
@@ -11,6 +11,9 @@ use tim_plan::databases::{Usage, parse_list, render_list};
 use tim_plan::names::ONLY_DATABASE;
 use tim_plan::observed::Dsn;
 
+/// A DSN that asks for a file in the cluster's directory.
+const OWN_FILE: &[u8] = b"sqlite:";
+
 /// A database and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseLocation {
@@ -20,7 +23,7 @@ pub struct DatabaseLocation {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
-    /// A SQLite file in the cluster's directory, because there is no Secret.
+    /// A SQLite file in the cluster's directory.
     File(PathBuf),
     /// A DSN from a Secret. Only its scheme is ever displayed.
     Elsewhere {
@@ -29,6 +32,8 @@ pub enum Location {
     },
     /// The Secret exists but lacks the key.
     KeyMissing,
+    /// No manifest has defined the Secret.
+    SecretMissing,
 }
 
 impl DatabaseLocation {
@@ -41,7 +46,7 @@ impl DatabaseLocation {
     pub fn known_kind(&self) -> Option<&'static str> {
         match &self.location {
             Location::File(_) => Some("SQLite"),
-            Location::KeyMissing => None,
+            Location::KeyMissing | Location::SecretMissing => None,
             Location::Elsewhere { scheme } => match scheme.as_str() {
                 "sqlite" => Some("SQLite"),
                 "postgres" | "postgresql" => Some("PostgreSQL"),
@@ -61,6 +66,7 @@ impl DatabaseLocation {
                 scheme: scheme.clone(),
             },
             Location::KeyMissing => Dsn::KeyMissing,
+            Location::SecretMissing => Dsn::SecretMissing,
         }
     }
 }
@@ -167,12 +173,19 @@ fn resolve(
         .map(|database| {
             let reference = &database.dsn_secret_ref;
             let Some(secret) = store.get::<Secret>(&reference.name)? else {
-                return declared_file(directory, cluster, &database.name);
+                if needs_no_secret(directory, cluster, &database.name) {
+                    return declared_file(directory, cluster, &database.name);
+                }
+                let (name, location) = (database.name.clone(), Location::SecretMissing);
+                return Ok((DatabaseLocation { name, location }, None));
             };
             let dsn = secret
                 .data
                 .and_then(|mut data| data.remove(&reference.key))
                 .map(|value| value.0);
+            if dsn.as_deref().is_some_and(|dsn| dsn.trim_ascii() == OWN_FILE) {
+                return in_file(directory, &database.name);
+            }
             let location = match dsn.as_deref().map(scheme_of) {
                 None => Location::KeyMissing,
                 Some(scheme) => Location::Elsewhere { scheme },
@@ -186,6 +199,16 @@ fn resolve(
             ))
         })
         .collect()
+}
+
+/// Returns whether a database is managed, was added by a command, or has a file already. For any other, a
+/// missing Secret may be a misspelt name.
+fn needs_no_secret(directory: &ClusterDirectory, cluster: &TimCluster, name: &str) -> bool {
+    let is_managed = cluster.spec.managed_databases.is_some() && tim_plan::managed::number(name).is_some();
+    let is_added = crate::documents::split_databases(cluster)
+        .iter()
+        .any(|added| added == name);
+    is_managed || is_added || directory.data().join(format!("{name}.db")).exists()
 }
 
 /// A managed database whose file is missing gets no DSN, because a node would create an empty file.
@@ -299,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn database_is_sqlite_file_unless_secret_exists() {
+    fn database_is_a_file_only_if_its_secret_asks_for_one_or_it_has_one() {
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path()).cluster("chat");
         let store = ObjectStore::new(folder.path().join(".tim/objects"));
@@ -312,22 +335,29 @@ mod tests {
             },
             ..Default::default()
         };
-        cluster.spec.databases = vec![database("d0"), database("d1"), database("d2")];
-        for (name, key) in [("chat-d1", "dsn"), ("chat-d2", "other")] {
+        cluster.spec.databases = ["d0", "d1", "d2", "d3", "d4"].map(database).into();
+        create_folder(&directory.data()).unwrap();
+        std::fs::write(directory.data().join("d4.db"), "").unwrap();
+        for (name, key, dsn) in [
+            ("chat-d0", "dsn", "sqlite:"),
+            ("chat-d1", "dsn", "postgres://u:secret@h/d"),
+            ("chat-d2", "other", "sqlite:"),
+        ] {
             let mut secret = Secret::default();
             secret.metadata.name = Some(name.into());
-            secret.data = Some([(key.to_owned(), ByteString(b"postgres://u:secret@h/d".to_vec()))].into());
+            secret.data = Some([(key.to_owned(), ByteString(dsn.into()))].into());
             store.apply(&secret, |_, _| {}).unwrap();
         }
         let places = write(&store, &directory, &without_nodes(&cluster)).unwrap();
         let kinds: Vec<&str> = places.iter().map(DatabaseLocation::kind).collect();
-        assert_eq!(kinds, ["SQLite", "PostgreSQL", "unknown"]);
+        assert_eq!(kinds, ["SQLite", "PostgreSQL", "unknown", "unknown", "SQLite"]);
         assert!(!format!("{places:?}").contains("secret"), "no DSN is shown");
         let read = |name: &str| std::fs::read_to_string(directory.dsn().join(name)).ok();
         assert!(read("d0").unwrap().ends_with("/.tim/chat/data/d0.db"));
         assert_eq!(read("d1").unwrap(), "postgres://u:secret@h/d");
         assert_eq!(read("d2"), None);
         assert_eq!(as_observed(&places)["d2"], Dsn::KeyMissing);
+        assert_eq!(as_observed(&places)["d3"], Dsn::SecretMissing);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Reads and validates the user's manifests, and applies them to the object store like `kubectl apply`.
 
+mod size;
+
 use crate::changes::{FieldChange, between_clusters};
 use crate::data_centers;
 use crate::directory::LocalDirectory;
@@ -67,6 +69,8 @@ pub struct Loaded {
     pub secrets: Vec<Secret>,
     /// Documents that only Kubernetes can use.
     pub skipped: Vec<Skipped>,
+    /// Whether `replicas` was just given on the command line, and so overrides `tim scale`.
+    pub forces_replicas: bool,
 }
 
 /// The result of applying the manifests.
@@ -75,6 +79,8 @@ pub struct AppliedSource {
     pub cluster: Applied<TimCluster>,
     /// Databases that a split added and that were kept although the manifests omit them.
     pub kept_databases: Vec<String>,
+    /// The fields in which `tim scale` still overrides the manifests.
+    pub kept_size: Vec<FieldChange>,
     /// Documents that only Kubernetes can use.
     pub skipped: Vec<Skipped>,
 }
@@ -148,6 +154,7 @@ impl Source {
                 repartitions,
                 secrets: shared.secrets.clone(),
                 skipped: shared.skipped.iter().cloned().chain(backup).collect(),
+                forces_replicas: false,
             })
         };
         clusters.into_iter().map(with_related).collect()
@@ -271,6 +278,7 @@ impl Loaded {
         let present = store.get::<TimCluster>(&self.cluster.name_any())?;
         Ok(present.map(|present| {
             let mut wanted = self.cluster.clone();
+            size::keep(&present, &mut wanted, self.forces_replicas);
             keep_split_databases(&present, &mut wanted);
             keep_approval(&present, &mut wanted);
             between_clusters(&present, &wanted)
@@ -291,7 +299,9 @@ impl Loaded {
         let files = source.file_names("\n");
         document.annotations_mut().insert(ANNOTATION_SOURCE.into(), files);
         let mut kept_databases = Vec::new();
+        let mut kept_size = Vec::new();
         let cluster = store.apply(&document, |present: &TimCluster, wanted: &mut TimCluster| {
+            kept_size = size::keep(present, wanted, self.forces_replicas);
             kept_databases = keep_split_databases(present, wanted);
             keep_approval(present, wanted);
         })?;
@@ -301,6 +311,7 @@ impl Loaded {
         Ok(AppliedSource {
             cluster,
             kept_databases,
+            kept_size,
             skipped: self.skipped,
         })
     }

@@ -43,8 +43,7 @@ pub struct Applied<T> {
     pub created: bool,
     /// Fields of its body that changed.
     pub changes: Vec<FieldChange>,
-    /// The subset of `changes` that reverts a command such as `tim scale`, in fields that the manifest did
-    /// not change.
+    /// The subset of `changes` that reverts a command, in fields that the manifest did not change.
     pub reverted: Vec<FieldChange>,
 }
 

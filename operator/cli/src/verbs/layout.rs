@@ -66,6 +66,9 @@ pub struct DeclaredLayout {
     pub remaining: usize,
     /// The next 16 of those operations, in order.
     pub steps: Vec<String>,
+    /// The ID for `--approve`, while the first plan after a switch to Declarative mode needs it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaits_approval: Option<String>,
 }
 
 impl DeclaredLayout {
@@ -82,6 +85,7 @@ impl DeclaredLayout {
             layout,
             remaining: plan.map_or(0, |plan| usize::try_from(plan.remaining).unwrap_or(0)),
             steps: plan.map(|plan| plan.steps.clone()).unwrap_or_default(),
+            awaits_approval: plan.and_then(|plan| plan.awaits_approval.clone()),
         }
     }
 }
@@ -133,7 +137,7 @@ impl LayoutDocument {
                 &balance.message,
             ),
             (None, Some(declared)) => (
-                declared.reached,
+                declared.reached || declared.awaits_approval.is_some(),
                 declared.message.starts_with("TIM-"),
                 &declared.message,
             ),
@@ -157,8 +161,12 @@ impl LayoutDocument {
         if format.is_document() {
             write_document(terminal, format, self)?;
         } else if format == OutputFormat::Name {
-            if let Some(plan) = self.plan() {
-                terminal.result(&plan.id);
+            let first = self
+                .declarative
+                .as_ref()
+                .and_then(|declared| declared.awaits_approval.as_ref());
+            if let Some(id) = self.plan().map(|plan| &plan.id).or(first) {
+                terminal.result(id);
             }
         } else {
             let layout = screen::lines(self, Timestamp::now());
@@ -182,11 +190,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &LayoutArgumen
     let object = target.object(&cluster).await?;
     let mut document = LayoutDocument::of(&object);
     if let Some(id) = &arguments.approve {
-        let balance = document.balance.as_ref().ok_or_else(|| {
-            Failure::usage("--approve needs partitioning.mode: Balanced")
-                .remedy("set that mode, or approve a cutover with tim repartition approve")
-        })?;
-        check_approvable(&object, balance, id)?;
+        check_approvable(&object, &document, id)?;
         target.check_changeable(&cluster).await?;
         target.approve_plan(&cluster, id).await?;
         terminal.message(format!("{cluster}: {id} is approved"));
@@ -226,13 +230,23 @@ fn balancing_hint(object: &TimCluster, is_local: bool, invocation: &Invocation) 
     }
 }
 
-fn check_approvable(object: &TimCluster, status: &BalanceStatus, id: &str) -> Outcome<()> {
+fn check_approvable(object: &TimCluster, document: &LayoutDocument, id: &str) -> Outcome<()> {
     let mut settings = object.spec.partitioning.balance.iter();
     let is_manual = settings.any(|settings| settings.approval == PlanApproval::Manual);
-    let observed = match &status.plan {
-        _ if !is_manual => "plans need no approval without partitioning.balance.approval: Manual".to_owned(),
-        Some(plan) if plan.id == id => return Ok(()),
-        Some(plan) => format!("the proposed plan is {}, not {}", plan.id, sanitize(id)),
+    let proposed = match &document.declarative {
+        Some(declared) => declared.awaits_approval.as_ref(),
+        None => document.plan().map(|plan| &plan.id),
+    };
+    let observed = match proposed {
+        _ if document.mode.is_manual() => {
+            let failure = Failure::usage("--approve needs partitioning.mode: Balanced or Declarative");
+            return Err(failure.remedy("set that mode, or approve a cutover with tim repartition approve"));
+        }
+        _ if document.mode.is_balanced() && !is_manual => {
+            "plans need no approval without partitioning.balance.approval: Manual".to_owned()
+        }
+        Some(proposed) if proposed == id => return Ok(()),
+        Some(proposed) => format!("the proposed plan is {proposed}, not {}", sanitize(id)),
         None => "no plan is proposed".to_owned(),
     };
     let failure = Failure::new(&repartition::REQUEST_INVALID, observed);

@@ -180,6 +180,7 @@ fn load(files: &[PathBuf], arguments: &UpArguments) -> Outcome<Vec<(Source, Load
         if arguments.public {
             exposure::check(&loaded.cluster).map_err(Failure::from_report)?;
         }
+        loaded.forces_replicas = arguments.replicas.is_some();
         let replicas = arguments.replicas.map(|wanted| ReplicasOverride {
             wanted,
             file: Some(std::mem::replace(&mut loaded.cluster.spec.replicas, wanted)),

@@ -344,9 +344,7 @@ fn single_node_needs_no_databases_and_zero_replicas_keep_data() {
 #[ignore = "starts processes"]
 fn startup_names_the_unreachable_database() {
     let place = place();
-    let secret = "---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: chat-d1\nstringData:\n  dsn: postgres://tim:hidden-word@127.0.0.1:9/d1\n";
-    let example = std::fs::read_to_string(place.file()).unwrap();
-    std::fs::write(place.file(), example + secret).unwrap();
+    place.set_dsn("d1", "postgres://tim:hidden-word@127.0.0.1:9/d1");
     let up = place.start(&["up", "chat.yaml", "--replicas", "1"]);
     await_that("told", || up.errors().contains("TIM-S103"));
     let status = place.await_status("told", |status| {
@@ -367,9 +365,7 @@ fn startup_names_the_unreachable_database() {
 #[ignore = "starts processes"]
 fn a_dsn_with_an_unknown_scheme_is_refused_with_the_known_ones() {
     let place = place();
-    let secret = "---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: chat-d1\nstringData:\n  dsn: postgre://127.0.0.1/d1\n";
-    let example = std::fs::read_to_string(place.file()).unwrap();
-    std::fs::write(place.file(), example + secret).unwrap();
+    place.set_dsn("d1", "postgre://127.0.0.1/d1");
     let mut up = place.start(&["up", "chat.yaml"]);
     let told = up.await_output("TIM-S101");
     assert!(

@@ -19,7 +19,8 @@ fn stopped_cluster() -> Place {
     let place = Place::with_example();
     let text = std::fs::read_to_string(place.file()).unwrap();
     let documents = tim_crds::document::read("chat.yaml", &text).unwrap();
-    let tim_crds::document::Object::Cluster(cluster) = documents.objects[0].object.clone() else {
+    let tim_crds::document::Object::Cluster(cluster) = documents.objects.last().unwrap().object.clone()
+    else {
         panic!("the example is a cluster");
     };
     let directory = LocalDirectory::of(place.folder.path());
@@ -503,6 +504,7 @@ fn man_pages_cover_every_subcommand() {
 fn two_clusters_of_one_name_in_two_namespaces_are_refused_here() {
     let place = Place::with_example();
     let one = std::fs::read_to_string(place.file()).unwrap();
+    let (_secrets, one) = one.rsplit_once("---\n").unwrap();
     let named = |namespace: &str| {
         one.replace(
             "  name: chat\n",

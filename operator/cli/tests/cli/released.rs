@@ -139,7 +139,7 @@ fn released_backup_restores_and_serves_its_content() {
     ensure_node_program();
     for release in fixture::releases_from(3).unwrap() {
         serve_and_check(&release, |fixture| {
-            std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
+            fixture.lose_cluster();
             let key = "--storage-key-file lost/chat/keys/storage.key";
             fixture.run(&format!("backup verify backup {key}"));
             fixture.run(&format!("restore backup chat.yaml {key}"));

@@ -143,14 +143,9 @@ impl World {
         crate::common::ensure_node_program();
         let database = Server::start(Kind::Postgres).unwrap();
         let place = Place::with_example();
-        let mut file = std::fs::read_to_string(place.file()).unwrap();
         for name in ["d0", "d1"] {
-            let dsn = database.dsn(&database.create_database().unwrap());
-            file.push_str(&format!(
-                "---\napiVersion: v1\nkind: Secret\nmetadata:\n  name: chat-{name}\nstringData:\n  dsn: {dsn}\n"
-            ));
+            place.set_dsn(name, &database.dsn(&database.create_database().unwrap()));
         }
-        std::fs::write(place.file(), file).unwrap();
         let up = place.start(&["up", "chat.yaml"]);
         let healthy = a_fresh_start_is_progress(&place);
         up.await_output("Ctrl-C stops");

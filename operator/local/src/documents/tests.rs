@@ -201,3 +201,28 @@ fn replicas_flag_holds_until_manifest_count_changes() {
     std::fs::write(&path, CHAT.replace("replicas: 3", "replicas: 4")).unwrap();
     assert_eq!(source.load().unwrap().cluster.spec.replicas, 4);
 }
+
+#[test]
+fn scaled_size_stays_until_the_manifest_changes_that_field() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = ObjectStore::new(folder.path().join("objects"));
+    let apply = |text: &str, forces_replicas| {
+        let source = source(vec![write(folder.path(), "chat.yaml", text)]);
+        let mut loaded = source.load().unwrap();
+        loaded.forces_replicas = forces_replicas;
+        let spec = loaded.apply(&store, &source).unwrap().cluster.object.spec;
+        let managed = spec.managed_databases.unwrap().count;
+        (spec.replicas, managed, spec.databases.len())
+    };
+    let manifest = format!("{CHAT}  managedDatabases: {{count: 2}}\n");
+    assert_eq!(apply(&manifest, false), (3, 2, 2));
+    let first = serde_json::json!([{"name": "d0", "dsnSecretRef": {"name": "chat-d0"}}]);
+    let spec = serde_json::json!({"replicas": 5, "managedDatabases": {"count": 4}, "databases": first});
+    let patch = serde_json::json!({"spec": spec});
+    store.patch::<TimCluster>("chat", &patch).unwrap();
+    assert_eq!(apply(&manifest, false), (5, 4, 1));
+    assert_eq!(apply(&manifest, true), (3, 4, 1));
+    let manifest = manifest.replace("count: 2", "count: 3");
+    assert_eq!(apply(&manifest, false), (3, 3, 1));
+    assert_eq!(apply(&manifest.replace("d1", "d2"), false), (3, 3, 2));
+}

@@ -79,8 +79,10 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
             message: "no node has reported its partition map".into(),
             ..balance::stored(observed).cloned().unwrap_or_default()
         });
+        // Without its `balance`, a plan of Balanced mode would pass for one of Declarative mode.
+        let is_left = balance.is_none() && balance::stored(observed).is_some();
         return Outcome {
-            status: stored(observed).cloned(),
+            status: stored(observed).filter(|_| !is_left).cloned(),
             state: State::MapUnknown,
             balance,
             ..Outcome::default()
@@ -96,7 +98,47 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
         partitioning.layout.clone()
     };
     let remaining = steps(&map, &layout);
-    converge(observed, &report.ranges, layout, &remaining, None, &|_| true)
+    let awaited = awaited_approval(observed, &map, &layout).filter(|_| !remaining.is_empty());
+    let hold = awaited.as_ref().map(|id| {
+        format!(
+            "the first plan of Declarative mode needs approval, because it may undo earlier moves; review it \
+             with tim layout, and set spec.partitioning.balance.approvedPlan to {id}"
+        )
+    });
+    let mut outcome = converge(
+        observed,
+        &report.ranges,
+        layout,
+        &remaining,
+        hold.as_deref(),
+        &|_| true,
+    );
+    if let Some(status) = &mut outcome.status {
+        status.awaits_approval = awaited;
+    }
+    outcome
+}
+
+/// Returns the ID of the plan from `map` to `layout`, if it is the first in Declarative mode and is not
+/// approved. The layout may be as old as the cluster.
+fn awaited_approval(observed: &Observed, map: &[Range], layout: &[Range]) -> Option<String> {
+    let partitioning = &observed.cluster.spec.partitioning;
+    let is_first = stored(observed).is_none_or(|plan| plan.awaits_approval.is_some())
+        || balance::stored(observed).is_some();
+    // Data that has never left the built-in file has no move to undo.
+    let left = sqlite::being_left(observed);
+    let is_unmoved = map
+        .iter()
+        .all(|range| left.iter().any(|name| **name == *range.database));
+    if partitioning.mode.is_manual() || !is_first || is_unmoved {
+        return None;
+    }
+    let id = format!("plan-{:.8}", hash(&(map, layout)));
+    let approved = partitioning
+        .balance
+        .as_ref()
+        .and_then(|balance| balance.approved_plan.as_ref());
+    (approved != Some(&id)).then_some(id)
 }
 
 pub(super) fn concurrency(observed: &Observed) -> Concurrency {
@@ -165,6 +207,7 @@ pub(super) fn converge(
             .take(STEPS_SHOWN_MAX)
             .map(Movement::to_string)
             .collect(),
+        awaits_approval: None,
     };
     Outcome {
         status: Some(status),

@@ -127,7 +127,7 @@ pub(crate) fn is_blocked(status: &TimRepartitionStatus) -> bool {
         &repartition::TARGET_FULL,
         &repartition::TARGET_NOT_EMPTY,
         &repartition::HELD,
-        &tim_catalogue::storage::COMMIT_LOSS_NOT_ACCEPTED,
+        &storage::COMMIT_LOSS_NOT_ACCEPTED,
     ];
     status.conditions.iter().any(|condition| {
         condition.type_ == "Waiting"

@@ -47,7 +47,15 @@ impl World {
         world.observed.cluster.metadata.uid = Some("cluster-1".into());
         world.observed.cluster.spec.partitioning.mode = PartitioningMode::Declarative;
         world.declare(layout);
+        world.follow_earlier_layout();
         world
+    }
+
+    /// Makes the next plan not the first one of Declarative mode.
+    fn follow_earlier_layout(&mut self) {
+        let status = self.observed.cluster.status.get_or_insert_default();
+        status.layout_plan.get_or_insert_default();
+        status.balance = None;
     }
 
     fn declare(&mut self, layout: Layout<'_>) {
@@ -185,6 +193,29 @@ fn steps_run_one_at_a_time_until_the_layout_is_reached() {
     world.observed.now += SignedDuration::from_mins(1);
     assert_eq!(world.settle(), NOTHING);
     assert!(world.condition("LayoutDiffers").starts_with("False"));
+}
+
+#[test]
+fn first_plan_after_a_switch_to_declarative_mode_needs_approval() {
+    for was_balanced in [false, true] {
+        let mut world = World::new(SHIFTED);
+        let status = world.observed.cluster.status.as_mut().unwrap();
+        status.layout_plan = was_balanced.then(Default::default);
+        status.balance = was_balanced.then(Default::default);
+        let approve = |world: &mut World, id: &str| {
+            let balance = serde_json::from_value(json!({"approvedPlan": id})).unwrap();
+            world.observed.cluster.spec.partitioning.balance = balance;
+            world.settle()
+        };
+        assert_eq!(approve(&mut world, "plan-00000000"), NOTHING);
+        let shown = plan(&world.observed).status.layout_plan.unwrap();
+        let id = shown.awaits_approval.unwrap();
+        assert!(world.condition("LayoutDiffers").ends_with(&id));
+        assert_eq!(approve(&mut world, &id), ["create chat-layout-1"]);
+        world.report(Phase::Completed);
+        world.publish(AFTER_SPLIT);
+        assert_eq!(world.settle(), ["create chat-layout-2"]);
+    }
 }
 
 #[test]

@@ -43,6 +43,7 @@ fn declarative(differs: &str, message: &str) -> TimCluster {
         kept_steps: Vec::new(),
         remaining: 3,
         steps: vec!["merge: slots 262144 … 1048575 move from d1 to d0".into()],
+        awaits_approval: None,
     };
     let status = TimClusterStatus {
         conditions: vec![condition],

@@ -46,7 +46,7 @@ pub(super) async fn run(
     }
     terminal.result(change);
     if spec.managed_databases.is_none() && !spec.partitioning.mode.is_balanced() {
-        terminal.message("partitioning.mode is Balanced until the manifest is applied again");
+        terminal.message("partitioning.mode is Balanced until the manifest changes the mode or the layout");
     }
     if arguments.wait {
         return layout::follow(terminal, global, target, &cluster).await;

@@ -168,11 +168,7 @@ fn places(seen: &ClusterView, context: &Context) -> Vec<String> {
     let declared = !seen.cluster.spec.databases.is_empty();
     if declared && !in_files.is_empty() {
         let names: Vec<&str> = in_files.iter().map(|place| place.name.as_str()).collect();
-        let reason = match seen.cluster.spec.managed_databases {
-            Some(_) => "",
-            None => ", because no Secret in the manifests provides a DSN",
-        };
-        let note = format!("{}: SQLite files in {data}{reason}", names.join(", "));
+        let note = format!("{}: SQLite files in {data}", names.join(", "));
         lines.extend(indented(&note));
     }
     lines.extend(by_secret(seen).iter().flat_map(|note| indented(note)));

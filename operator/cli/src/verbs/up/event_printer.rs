@@ -140,6 +140,11 @@ impl EventPrinter {
         {
             self.note(&format!("{change}: changed in the manifest"));
         }
+        for change in &applied.kept_size {
+            self.note(&format!(
+                "{change}: kept from tim scale, until the manifest changes it"
+            ));
+        }
         if !applied.kept_databases.is_empty() {
             self.note(&format!(
                 "{} kept: created by tim scale, split or move; tim database remove removes unused ones",

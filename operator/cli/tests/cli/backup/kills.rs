@@ -56,12 +56,7 @@ impl Servers {
             let proxy = Proxy::start(self.postgres.port()).unwrap();
             let port = proxy.port();
             let database = self.postgres.create_database().unwrap();
-            let secret = serde_json::json!({
-                "apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("chat-{name}")},
-                "stringData": {"dsn": format!("postgres://postgres@127.0.0.1:{port}/{database}")},
-            });
-            let text = std::fs::read_to_string(place.file()).unwrap();
-            write("chat.yaml", &format!("{text}---\n{secret}\n"));
+            place.set_dsn(name, &format!("postgres://postgres@127.0.0.1:{port}/{database}"));
             proxy
         });
         let bucket = Proxy::start(self.seaweed.port()).unwrap();

@@ -54,6 +54,8 @@ fn managed_databases_are_scaled_retired_and_never_replaced_with_empty_files() {
     run("up chat.yaml --detach");
     run("scale chat --databases 3 --wait");
     assert!(run("status").contains("db-1, db-2, db-3: Serving"));
+    let applied = run("up chat.yaml --dry-run");
+    assert!(applied.contains("already matches"), "{applied}");
     run("scale chat --databases 2 --wait");
     await_that("db-3 is retired", || path("db-3.retired").exists());
     assert!(run("status").contains("db-3: Retired; holds no data; you can delete file db-3.db"));

@@ -75,6 +75,13 @@ pub(crate) fn ensure_node_program() {
     });
 }
 
+/// Returns a YAML document, with its end, for a Secret that keeps a database in the cluster's directory.
+fn sqlite_secret(name: &str) -> String {
+    format!(
+        "{{apiVersion: v1, kind: Secret, metadata: {{name: {name}}}, stringData: {{dsn: 'sqlite:'}}}}\n---\n"
+    )
+}
+
 impl Place {
     pub(crate) fn empty() -> Self {
         let folder = tempfile::tempdir().unwrap();
@@ -88,8 +95,19 @@ impl Place {
         let place = Self::empty();
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/own-databases.yaml");
         let inline = "  config:\n    inline:\n      directory: {enabled: true}\n";
-        std::fs::write(place.file(), std::fs::read_to_string(example).unwrap() + inline).unwrap();
+        let secrets = ["chat-d0", "chat-d1", "chat-d2"].map(sqlite_secret).concat();
+        std::fs::write(
+            place.file(),
+            secrets + &std::fs::read_to_string(example).unwrap() + inline,
+        )
+        .unwrap();
         place
+    }
+
+    /// Replaces the DSN of one of the example's databases.
+    pub(crate) fn set_dsn(&self, database: &str, dsn: &str) {
+        let secret = sqlite_secret(&format!("chat-{database}"));
+        self.edit(&secret, &secret.replace("sqlite:", dsn));
     }
 
     pub(crate) fn file(&self) -> PathBuf {

@@ -22,6 +22,19 @@ pub(super) struct Extracted {
 }
 
 impl Extracted {
+    /// Moves `.tim` to `lost`, and defines the DSN Secrets that the manifest needs without its SQLite files.
+    pub(super) fn lose_cluster(&self) {
+        std::fs::rename(self.path(".tim"), self.path("lost")).unwrap();
+        let directory = tim_local::directory::LocalDirectory::of(self.place.folder.path());
+        let store = tim_local::objects::ObjectStore::new(directory.objects());
+        for name in ["d0", "d1"] {
+            let mut secret = k8s_openapi::api::core::v1::Secret::default();
+            secret.metadata.name = Some(name.into());
+            secret.data = Some([("dsn".into(), k8s_openapi::ByteString(b"sqlite:".into()))].into());
+            store.add(secret).unwrap();
+        }
+    }
+
     /// Extracts an archive, and moves its clusters to ports that no other test uses.
     pub(super) fn new(release: &Path, archive: &str) -> Self {
         let place = Place::empty();

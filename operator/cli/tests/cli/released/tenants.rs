@@ -83,7 +83,7 @@ fn released_tenant_export_imports_whole() {
     ensure_node_program();
     for release in fixture::releases_with("tenants-sqlite").unwrap() {
         let fixture = Extracted::new(&release, "tenants-sqlite");
-        std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
+        fixture.lose_cluster();
         write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
         derive_ids(&fixture);
         let _up = start(&fixture);
@@ -102,7 +102,7 @@ fn released_views_of_format_3_are_stored_and_import_whole() {
             let fixture = Extracted::new(&release, "company-sqlite");
             write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
             if is_imported {
-                std::fs::remove_dir_all(fixture.path(".tim")).unwrap();
+                fixture.lose_cluster();
                 derive_ids(&fixture);
             }
             let _up = start(&fixture);
@@ -121,7 +121,7 @@ fn released_backup_keeps_its_settings_and_reports() {
     ensure_node_program();
     for release in fixture::releases_with("tenants-sqlite").unwrap() {
         let fixture = Extracted::new(&release, "tenants-sqlite");
-        std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
+        fixture.lose_cluster();
         let restore = "restore backup chat.yaml --storage-key-file lost/chat/keys/storage.key";
         write_manifest(&fixture, &json!({}));
         let refusal = fixture.place.run(&Vec::from_iter(restore.split(' ')));
@@ -150,7 +150,7 @@ fn released_export_of_format_4_imports_and_equals_the_restored_backup() {
     for release in fixture::releases_with("backend-sqlite").unwrap() {
         for is_imported in [false, true] {
             let fixture = Extracted::new(&release, "backend-sqlite");
-            std::fs::rename(fixture.path(".tim"), fixture.path("lost")).unwrap();
+            fixture.lose_cluster();
             if is_imported {
                 derive_ids(&fixture);
             } else {

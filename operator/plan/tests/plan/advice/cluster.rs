@@ -572,7 +572,11 @@ fn balance(site: &mut Site) {
     site.edit(json!({"partitioning": {"mode": "Balanced"}}));
 }
 
+/// As in a cluster that has been in Declarative mode before, whose plans need no approval.
 fn declare_layout(site: &mut Site, layout: &[(u32, &str)]) {
+    let status = site.model.cluster.status.get_or_insert_default();
+    status.layout_plan.get_or_insert_default();
+    status.balance = None;
     site.edit(json!({"partitioning": {"mode": "Declarative", "layout": ranges(layout)}}));
 }
 

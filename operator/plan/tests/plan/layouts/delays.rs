@@ -116,6 +116,7 @@ impl History {
             let holders = ["d0", "d2", "d3", "d1", "d4", "d2", "d1", "d0"];
             let eighths = (0..).zip(holders);
             partitioning.layout = eighths.map(|(number, name)| range(number << 17, name)).collect();
+            world.follow_earlier_layout();
         }
         Self {
             seed,
