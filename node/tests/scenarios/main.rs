@@ -153,6 +153,7 @@ mod operation {
     mod many_databases;
     mod network_partition;
     mod old_data;
+    mod ownership;
     mod presence_store;
     mod proxies;
     mod rebalance;

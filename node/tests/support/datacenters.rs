@@ -220,6 +220,7 @@ impl Deployment {
             std::fs::remove_dir_all(directory).unwrap();
         }
         std::fs::create_dir(data).unwrap();
+        self[site].allow_new_start();
         self.create_databases(site);
     }
 

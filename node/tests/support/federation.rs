@@ -324,6 +324,7 @@ impl Federation {
     /// Kills a cluster and deletes all its data. It keeps its key.
     pub fn wipe(&mut self, site: usize) {
         self.restore(site, &Backup(TempDir::new().unwrap()));
+        self[site].allow_new_start();
         for node in &self[site].nodes {
             let state = node.directory.join("state");
             if state.exists() {

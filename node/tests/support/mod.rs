@@ -35,6 +35,7 @@ mod network;
 pub mod nginx;
 pub mod operator;
 pub mod operators;
+mod ownership;
 pub mod people;
 pub mod person;
 pub mod provider;

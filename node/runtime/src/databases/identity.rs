@@ -99,7 +99,7 @@ impl Databases {
             let saved = identity::save(&database, original).await;
             saved.map_err(|error| error.report())?;
         }
-        self.adopt_identity(Some(original));
+        self.adopt_identity(Some(original)).await;
         Ok(original)
     }
 
@@ -135,14 +135,15 @@ impl Databases {
             rows.len() == names.len() && self.declared().iter().all(|name| names.contains(name));
         let mut found = Vec::from_iter(rows.iter().filter_map(|(_, row)| *row));
         if found.is_empty() {
+            let saved = || self.agreement.volume.get()?.identity();
+            found.extend(self.identity().or_else(saved));
             // Only all databases together show that the cluster has none yet.
-            found.extend(self.identity());
             if found.is_empty() && is_complete {
                 found.extend(limited(identity::create(first)).await);
             }
         }
         let own = Identity::among(&found);
-        self.adopt_identity(own);
+        self.adopt_identity(own).await;
         let Some(own) = own else { return false };
         let mut is_agreed = rows.len() == names.len();
         for (database, row) in rows {
@@ -155,7 +156,13 @@ impl Databases {
     }
 
     /// A restore or a clone marks every database, so a cluster without an identity is no copy.
-    fn adopt_identity(&self, own: Option<Identity>) {
+    async fn adopt_identity(&self, own: Option<Identity>) {
+        if let Some((new, volume)) = own
+            .filter(|_| own != self.identity())
+            .zip(self.agreement.volume.get())
+        {
+            volume.save_identity(new).await;
+        }
         let copy = own.filter(|own| own.is_copy);
         *self.known_identity.identity.lock() = own;
         self.known_identity.is_copy.send_replace(Some(copy.is_some()));

@@ -2,6 +2,7 @@
 //!
 //! The high-water mark of its writer's row tells the last dump from an earlier one. The DSN tells the
 //! database from a staging copy. The receipts stand in for the rows that stopped processes could not close.
+//! The identity outlives the loss of every database, which a refill then gives it back to.
 
 use atomic_write_file::AtomicWriteFile;
 use atomic_write_file::unix::OpenOptionsExt as _;
@@ -11,11 +12,14 @@ use tim_config::NodeConfig;
 use tim_core::id::DatabaseName;
 use tim_core::rewind::HighWaterMark;
 use tim_core::rewind::continuity::StoppedWriters;
+use tim_store::identity::Identity;
 use tim_store::{Database, rewind};
 
 const MARK: &str = "mark";
 const RECEIPTS: &str = "receipts";
 const DSN: &str = "last-dsn";
+/// No database has this name.
+const IDENTITY_FILE: &str = "_cluster.identity";
 /// The extensions of these files.
 pub const VOLUME_EXTENSIONS: [&str; 3] = [MARK, RECEIPTS, DSN];
 
@@ -75,6 +79,19 @@ impl Volume {
             Err(error) => {
                 tracing::warn!(database = %database.name(), %error, "cannot save the database's DSN")
             }
+        }
+    }
+
+    pub(super) fn identity(&self) -> Option<Identity> {
+        let bytes = std::fs::read(self.directory.join(IDENTITY_FILE)).ok()?;
+        Identity::decode(bytes.strip_prefix(format!("{}\n", self.cluster).as_bytes())?)
+    }
+
+    pub(super) async fn save_identity(&self, identity: Identity) {
+        let path = self.directory.join(IDENTITY_FILE);
+        let content = [format!("{}\n", self.cluster).into_bytes(), identity.encode()].concat();
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || replace_file(&path, &content)).await {
+            tracing::warn!(%error, "cannot save {IDENTITY_FILE}; check node.data_directory");
         }
     }
 

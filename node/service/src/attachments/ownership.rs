@@ -77,7 +77,6 @@ impl Attachments {
     }
 
     /// Returns the store for a new file, or for the remains of this request's own.
-    #[crate::boxed]
     pub(super) async fn writable(&self) -> Result<&Blobs, Error> {
         let blobs = self.readable().await?;
         match self.access().await.map_err(|error| self.store_failed(&error))? {
@@ -93,7 +92,6 @@ impl Attachments {
     }
 
     /// Returns the store for deleting a file, or `None` while deletions must wait.
-    #[crate::boxed]
     pub(super) async fn deletable(&self) -> Result<Option<&Blobs>, Error> {
         let blobs = self.readable().await?;
         let access = self.access().await.map_err(|error| self.store_failed(&error))?;

@@ -60,7 +60,8 @@ impl Identity {
         current.min_by_key(|one| (!one.is_copy, one.id))
     }
 
-    fn encode(self) -> Vec<u8> {
+    #[must_use]
+    pub fn encode(self) -> Vec<u8> {
         let id = self.id.to_be_bytes();
         [
             &id[..],
@@ -71,7 +72,8 @@ impl Identity {
     }
 
     /// Ignores what a later release appends.
-    fn decode(bytes: &[u8]) -> Option<Self> {
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (id, rest) = bytes.split_first_chunk()?;
         let (missing_files, rest) = rest.split_first_chunk()?;
         Some(Self {

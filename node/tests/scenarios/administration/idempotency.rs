@@ -13,7 +13,7 @@ use tim_wire::TimAuth;
 /// The `POST` operations that only read, or whose repeat creates nothing anyway.
 const REPEATABLE: &str = "acknowledgeRewind announceSwitchover eraseDeletedRooms eraseRecentMessages eraseTenant \
     importAccounts importFile importLookup importRecords inferDomains joinByLink linkIdentity listConversations \
-    rebalance refill searchMessages sendAsConnection sendUpload";
+    rebalance refill searchMessages sendAsConnection sendUpload takeOver";
 
 async fn post(
     it: &Administered,

@@ -266,6 +266,7 @@ fn restore_west(sites: &mut Deployment) {
     for file in sites[WEST].attachment_files() {
         std::fs::remove_file(file).unwrap();
     }
+    std::fs::remove_file(sites[WEST].directory.path().join("attachments/owner")).unwrap();
     run(["restore", "--from"]);
 }
 
@@ -300,7 +301,9 @@ async fn copies_survive_a_repartition_a_key_rotation_and_a_restore() {
     restore_west(&mut sites);
     assert_eq!(sites[WEST].attachment_counts(), (1, 0));
     sites.heal(EAST, WEST);
-    sites.run(WEST).await;
+    sites.spawn(WEST);
+    sites[WEST].take_over().await;
+    sites.ready(WEST).await;
     sites[WEST].until_files(2).await;
 
     sites.in_sync().await;

@@ -75,6 +75,7 @@ const CALLS: [&[&str]; 66] = [
     &["recover", "chat", "--dry-run"],
     &["acknowledge", "chat", "--dry-run"],
     &["switchover", "chat", "d0"],
+    &["takeover", "chat", "--yes"],
     &["refill", "chat", "d0"],
     &["repair", "--help"],
     &["declare-restore", "--help"],

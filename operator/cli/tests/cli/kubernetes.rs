@@ -56,6 +56,7 @@ const COMMANDS: &[(&str, &[&str])] = &[
     ("split chat --at 1", &[]),
     ("status", ADMIN),
     ("switchover chat d0", &[]),
+    ("takeover chat", &[]),
     ("up", &[]),
     ("url", &[]),
     ("version", &[]),

@@ -333,3 +333,13 @@ fn wait_names_the_cause_of_its_own_database_whatever_the_wording() {
     );
     assert_eq!(wait("eu3").observed(), "waiting for chat-0 to open database eu3");
 }
+
+#[test]
+fn nodes_have_the_record_of_held_data_for_as_long_as_the_keys_secret() {
+    let mut cluster = Cluster::new();
+    for has_held_data in [true, false] {
+        cluster.secrets.has_held_data = has_held_data;
+        assert_eq!(cluster.reconcile(), ["d0", "d1"]);
+        assert_eq!(cluster.file(tim_config::HELD_DATA_FILE).is_some(), has_held_data);
+    }
+}

@@ -4,7 +4,7 @@ use crate::model::{Model, planned_condition, running};
 use serde_json::json;
 use tim_crds::cluster::StorageKeyPhase as Phase;
 use tim_crds::labels::ANNOTATION_STORAGE_KEY;
-use tim_plan::observed::{KeyRing, Observed};
+use tim_plan::observed::{KeyRing, Observed, ReportedState};
 use tim_plan::trust::{append_storage_keys, count_storage_keys, new_storage_key};
 use tim_plan::{Action, SecretKind, plan, provided_key};
 use tim_proto::control::v1::StorageKeyStatus;
@@ -30,6 +30,24 @@ fn observed(annotation: &str, keys: u32, (loaded, active, completed): (u32, u32,
 fn outcome(observed: &Observed) -> (Vec<Action>, Option<Phase>) {
     let plan = plan(observed);
     (plan.actions, plan.status.storage_key.map(|status| status.phase))
+}
+
+#[test]
+fn held_data_is_recorded_once_and_only_while_a_node_serves() {
+    for (recorded, state, is_written) in [
+        (Some(false), ReportedState::Serving, true),
+        (Some(false), ReportedState::Joining, false),
+        (Some(true), ReportedState::Serving, false),
+        (None, ReportedState::Serving, false),
+    ] {
+        let mut observed = running();
+        observed.secrets.has_held_data = recorded;
+        for report in observed.nodes.iter_mut().filter_map(|node| node.report.as_mut()) {
+            report.state = state;
+        }
+        let actions = plan(&observed).actions;
+        assert_eq!(actions.contains(&Action::RecordHeldData), is_written);
+    }
 }
 
 #[test]

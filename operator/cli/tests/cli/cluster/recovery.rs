@@ -107,6 +107,8 @@ fn rewind_is_acknowledged_through_the_resource() {
     expect(&["switchover", "chat", "d0", "--cancel"], 0, "no switchover");
     expect(&["switchover", "chat", "d9"], 1, "no database has this name");
     expect(&["acknowledge", "chat"], 0, "no rewind");
+    expect(&["takeover", "chat"], 5, "confirmation");
+    expect(&["takeover", "chat", "--yes"], 0, "delivery is on");
 
     expect(&["repair", "chat"], 5, "confirmation");
     expect(&["repair", "chat", "--yes"], 0, "no damage found");
