@@ -4,11 +4,17 @@
 
 use crate::support::federation::users::{Master, User, assert_error, befriend, in_chat, join_with_standby};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
+use crate::support::messenger::request;
 use bytes::Bytes;
 use tim_wire::extension::{TimOutbox, TimRequest, op};
 
 async fn outbox(user: &mut User, chat: &str) -> TimOutbox {
     user.client.call(in_chat(op::OUTBOX, chat)).await.outbox.unwrap()
+}
+
+async fn is_lost(user: &mut User, mut request: TimRequest, checkpoint: String) -> Option<bool> {
+    request.checkpoint = Some(checkpoint);
+    user.client.call(request).await.outbox.unwrap().lost
 }
 
 fn data(outbox: TimOutbox) -> Vec<Bytes> {
@@ -60,6 +66,39 @@ async fn device_gets_and_hands_over_only_the_events_of_its_own_hosts_and_convers
     ] {
         assert_error(alice.client.try_call(request).await.error, problem);
     }
+
+    // A host that has lost a write is like one that is shown a later checkpoint than it has reached.
+    let mute = TimRequest {
+        muted: Some(true),
+        ..in_chat(op::PREFERENCES, &room)
+    };
+    alice.client.call(mute).await;
+    let checkpoint = outbox(&mut alice, &room).await.checkpoint.unwrap();
+    let numbers = Vec::from_iter(checkpoint.split('.').map(|number| number.parse::<u64>().unwrap()));
+    let later = (0..numbers.len()).map(|raised| {
+        let all = numbers.iter().enumerate();
+        Vec::from_iter(all.map(|(index, number)| (number + u64::from(index == raised)).to_string())).join(".")
+    });
+    for text in later.chain(["damaged".to_owned(), checkpoint.clone()]) {
+        let expected = (text != checkpoint).then_some(true);
+        assert_eq!(
+            is_lost(&mut alice, in_chat(op::OUTBOX, &room), text).await,
+            expected
+        );
+    }
+    let foreign = is_lost(
+        &mut carol,
+        in_chat(op::OUTBOX, &room),
+        format!("{}.{}", numbers[0], numbers[1]),
+    );
+    assert_eq!(foreign.await, Some(true));
+    for (text, expected) in [
+        ("0.0.0.1".to_owned(), None),
+        (format!("0.0.0.{}", u64::MAX), Some(true)),
+    ] {
+        assert_eq!(is_lost(&mut alice, request(op::OUTBOX), text).await, expected);
+    }
+
     let refused = owner.client.try_call(in_chat(op::OUTBOX, &room)).await;
     assert_error(refused.error, "a local account");
 }

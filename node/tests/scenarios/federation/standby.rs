@@ -4,6 +4,7 @@
 
 mod push;
 mod restores;
+mod vaults;
 
 use super::files::{assert_downloads, send};
 use super::partners::{Pass, rows};

@@ -549,6 +549,13 @@ async fn keys_join_merge_and_are_restored_across_data_centers() {
     .await;
     for user in [&mut bob, &mut east_bob] {
         assert_eq!(user.call(request(op::KEYS)).await.vault.unwrap(), "east");
+        eventually("both keep the latest vault that has lost", async || {
+            let displaced = user.call(request(op::KEYS)).await.displaced.unwrap_or_default();
+            let mut read = request(op::KEYS);
+            read.token = displaced.first().cloned();
+            displaced.len() == 1 && user.call(read).await.vault == Some("west again".into())
+        })
+        .await;
     }
     let mut epoch = copied;
     alice.send(2, &mut epoch).await;

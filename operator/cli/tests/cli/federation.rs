@@ -261,6 +261,37 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
 
 #[test]
 #[ignore = "starts processes"]
+fn full_failover_neither_reveals_nor_lifts_a_block() {
+    ensure_node_program();
+    let place = Place::empty();
+    let port = tim_test_support::free_port().unwrap();
+    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    let [alice_address, bob_address] = ["alpha --as alice", "alpha --as bob"].map(|login| {
+        word_after(
+            &run(&place, &format!("network join --cluster {login}"), 0),
+            "Address ",
+        )
+    });
+    let mut bob = chat(&place, &format!("--cluster alpha --as bob {alice_address}"));
+    let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
+    alice.type_line("before the block");
+    bob.await_output(": before the block");
+    bob.type_line("/block");
+    await_note(&bob, "/unblock undoes it");
+    await_standby(&place);
+
+    run(&place, "down alpha", 0);
+    await_note(&alice, "reconnected to ws://");
+    await_note(&bob, "reconnected to ws://");
+    // The chats repeat an open friend request within this time.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    assert!(!alice.errors().contains("block"), "{}", alice.errors());
+    bob.type_line("/requests");
+    await_note(&bob, "no open friend requests");
+}
+
+#[test]
+#[ignore = "starts processes"]
 fn saved_key_alone_restores_the_chats_at_a_public_partner() {
     ensure_node_program();
     let place = Place::empty();

@@ -1,5 +1,6 @@
 //! Private contact names.
 
+use crate::server::Server;
 use crate::user::{User, failure, pair, run};
 
 fn name_of_bob(user: &mut User) -> Option<String> {
@@ -26,6 +27,45 @@ fn devices_share_the_latest_name_and_its_removal() {
         "an older vault does not restore it"
     );
     assert_eq!(name_of_bob(&mut laptop), None);
+}
+
+/// Makes a write that then loses to the keys from before it.
+fn displace(server: &Server, write: impl FnOnce()) {
+    let winner = server.data().keys["ALICE"].clone();
+    write();
+    let mut data = server.data();
+    let mut loser = data.keys.insert("ALICE".to_owned(), winner).unwrap();
+    loser["token"] = "lost".into();
+    data.displaced.insert("lost".to_owned(), loser);
+}
+
+#[test]
+fn any_device_merges_a_vault_that_has_lost_to_a_concurrent_write() {
+    let (server, mut phone, _bob) = pair();
+    let mut laptop = phone.add_device("laptop");
+    run(laptop.device.set_name("CAROL", "Caro")).unwrap();
+    displace(&server, || run(phone.device.set_name("BOB", "Bobby")).unwrap());
+    assert_eq!(name_of_bob(&mut laptop).as_deref(), Some("Bobby"));
+    assert!(server.data().displaced.is_empty());
+    assert_eq!(laptop.add_device("tablet").device.names().len(), 2);
+
+    // A removal would leave only the readers of that vault trustworthy, so it is merged first.
+    displace(&server, || run(phone.device.set_name("BOB", "Bob")).unwrap());
+    laptop.remove_device("tablet").unwrap();
+    assert_eq!(name_of_bob(&mut laptop).as_deref(), Some("Bob"));
+    assert!(server.data().displaced.is_empty());
+}
+
+#[test]
+fn removed_device_cannot_write_through_a_displaced_vault() {
+    let (server, mut phone, _bob) = pair();
+    let mut thief = phone.add_device("stolen");
+    displace(&server, || run(thief.device.set_name("BOB", "Forged")).unwrap());
+    let forged = std::mem::take(&mut server.data().displaced);
+    phone.remove_device("stolen").unwrap();
+    server.data().displaced = forged;
+    assert_eq!(name_of_bob(&mut phone), None);
+    assert!(server.data().displaced.is_empty());
 }
 
 #[test]

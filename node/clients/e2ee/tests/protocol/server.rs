@@ -17,6 +17,8 @@ pub(crate) struct Server(Arc<Mutex<Data>>);
 pub(crate) struct Data {
     /// The `keys` response of each account.
     pub keys: BTreeMap<String, Value>,
+    /// The `keys` response for each token of displaced keys. Only one account has any.
+    pub displaced: BTreeMap<String, Value>,
     pub conversations: BTreeMap<String, Conversation>,
     pub last_mid: i64,
     pub now_ms: u64,
@@ -159,11 +161,17 @@ impl Data {
     pub(crate) fn answer(&mut self, caller: &str, request: &Value) -> Value {
         match text(&request["op"]) {
             op if self.ignored.contains(op) => json!({}),
-            "keys" => self
-                .keys
-                .get(caller)
-                .cloned()
-                .unwrap_or_else(|| json!({"records": []})),
+            "keys" => {
+                let found = match request["token"].as_str() {
+                    Some(token) => self.displaced.get(token),
+                    None => self.keys.get(caller),
+                };
+                let mut keys = found.cloned().unwrap_or_else(|| json!({"records": []}));
+                if !self.displaced.is_empty() {
+                    keys["displaced"] = json!(Vec::from_iter(self.displaced.keys()));
+                }
+                keys
+            }
             "putKeys" => self.put_keys(caller, request),
             "records" => {
                 let accounts = items(&request["accounts"]);
@@ -194,6 +202,9 @@ impl Data {
             return refusal(4104, "TIM-P119 the keys have changed");
         }
         assert!(decode(&request["record"]).len() <= 16 * 1024 && decode(&request["vault"]).len() <= 1 << 20);
+        for merged in request["merged"].as_array().into_iter().flatten() {
+            self.displaced.remove(text(merged));
+        }
         let token = format!("{}+", request["token"].as_str().unwrap_or_default());
         let records = json!([{"account": caller, "record": request["record"]}]);
         self.keys.insert(

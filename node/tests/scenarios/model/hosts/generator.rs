@@ -14,6 +14,8 @@ pub(super) enum Fault {
     FreezeHome,
     /// The home loses the writes, and returns before the device has used the standby.
     RestoreHome,
+    /// The same, but the home does not notice the loss, and keeps its rewind epoch.
+    LoseLastSeconds,
     /// The writes are stranded on the standby, which fails before the home returns.
     KillStandby,
     /// The device has no record of its messages, and sends them again at the standby.
@@ -24,7 +26,7 @@ pub(super) enum Fault {
 }
 
 /// Two consecutive seeds include each of them.
-const FAULTS: [Fault; 7] = [
+const FAULTS: [Fault; 8] = [
     Fault::KillHome,
     Fault::LoseEcho,
     Fault::KillStandby,
@@ -32,6 +34,7 @@ const FAULTS: [Fault; 7] = [
     Fault::FreezeHome,
     Fault::RestoreHome,
     Fault::ChangeStandby,
+    Fault::LoseLastSeconds,
 ];
 
 #[derive(Debug)]
@@ -96,7 +99,10 @@ impl Generator {
         Episode {
             fault,
             writer: self.random.random_range(0..2),
-            restarts: matches!(fault, Fault::LoseEcho | Fault::RestoreHome) || self.random.random(),
+            restarts: matches!(
+                fault,
+                Fault::LoseEcho | Fault::RestoreHome | Fault::LoseLastSeconds
+            ) || self.random.random(),
             stranded,
             meanwhile,
         }
@@ -121,9 +127,10 @@ pub(super) fn history(seed: u64) -> Vec<Episode> {
             ToggleMute,
         ],
     };
+    // Each pair of seeds has another order.
     let faults = FAULTS
         .into_iter()
         .cycle()
-        .skip(usize::try_from(seed % 7).unwrap() * EPISODES);
+        .skip(usize::try_from(seed % 2).unwrap() * EPISODES + usize::try_from(seed / 2 % 8).unwrap());
     Vec::from_iter(faults.take(EPISODES).map(|fault| generator.episode(fault)))
 }

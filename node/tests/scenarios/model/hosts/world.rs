@@ -176,13 +176,14 @@ impl World {
         self.overtaken += before.filter(|write| **write == Write::Send(Chat::Room)).count();
         match episode.fault {
             Fault::KillHome | Fault::FreezeHome | Fault::LoseEcho => Box::pin(self.lose_home(episode)).await,
-            Fault::RestoreHome => {
+            Fault::RestoreHome | Fault::LoseLastSeconds => {
                 let backup = self.net.backup(ALPHA);
                 self.strand(ALPHA, episode, &episode.stranded).await;
                 self.net.restore(ALPHA, &backup);
-                // As the guide says, because a cluster does not notice the loss of its last seconds.
-                let file = self.net[ALPHA].directory.path().join("data/d0.db");
-                sqlite::query(&file, "UPDATE tim_timeline SET server = 'restored'");
+                if episode.fault == Fault::RestoreHome {
+                    let file = self.net[ALPHA].directory.path().join("data/d0.db");
+                    sqlite::query(&file, "UPDATE tim_timeline SET server = 'restored'");
+                }
                 self.net.reconnect(ALPHA);
                 self.net.run(ALPHA).await;
                 self.devices[writer].open().await;
