@@ -215,7 +215,7 @@ impl<H: Host> Device<H> {
                 self.save().await?;
             }
             // The pins are saved on this device, and the next session or `sync` uploads them if this fails.
-            self.upload_vault(&own).await.ok();
+            self.upload_vault(&own, &[]).await.ok();
             return Ok(session);
         }
         Err(Error::Contended)
