@@ -2,6 +2,7 @@
 //! need no running node.
 
 use crate::start::{account_rules, guessed_map, protections, telemetry_settings};
+use crate::withdrawals::import;
 use crate::{backup, storage_key};
 use anyhow::Context as _;
 use clap::Subcommand;
@@ -82,6 +83,9 @@ pub(crate) enum BackupCommand {
         /// Write a summary of the skipped damage to FILE and exit with 0, as an init container must.
         #[arg(long, value_name = "FILE", requires = "skip_damaged")]
         report_to: Option<PathBuf>,
+        /// The data directory of a node of the original cluster, whose withdrawal log is copied. Repeatable.
+        #[arg(long, value_name = "DIRECTORY")]
+        withdrawals_from: Vec<PathBuf>,
     },
 }
 
@@ -230,6 +234,7 @@ impl BackupCommand {
                 spare,
                 skip_damaged,
                 report_to,
+                withdrawals_from,
                 ..
             } => {
                 let skip = match skip_damaged.as_deref() {
@@ -242,6 +247,10 @@ impl BackupCommand {
                     spares: spare.clone(),
                 };
                 let manifest = restore(config, &place, id.as_deref(), *if_empty, skip, capacities).await?;
+                let store = Store::new(store_config(config)?);
+                if manifest.is_some() || !import::is_present(config, &store) {
+                    import::run(config, &store, withdrawals_from).await;
+                }
                 Ok(manifest.map(|manifest| Output::of_restore(&place, &manifest, report_to.as_deref())))
             }
         }

@@ -46,6 +46,7 @@ mod storage_key;
 mod tasks;
 mod traffic;
 mod watchers;
+mod withdrawals;
 
 pub use capacity::SystemLimits;
 pub use command_line::main;

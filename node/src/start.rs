@@ -194,6 +194,7 @@ async fn serve(
     leave(&node, &mut shutdown).await;
     supervisor.end(END_LIMIT).await;
     node.databases.close_writers().await;
+    crate::withdrawals::close(&node).await;
     node.databases.store().close().await;
     tracing::info!("ended");
     outcome

@@ -3,7 +3,7 @@
 use crate::layers::Layers;
 use crate::{
     balance, gauges, journal_trim, migrations, reachability, recorded_settings, repartition, rewind,
-    row_expiry, storage_key, watchers,
+    row_expiry, storage_key, watchers, withdrawals,
 };
 use futures::future::BoxFuture;
 use std::sync::Arc;
@@ -16,6 +16,23 @@ use tim_node_service::{outbox, packing, retention, tenants, webhooks};
 type Task = tim_node_runtime::task::Task<Layers>;
 
 pub(crate) fn list() -> Vec<Task> {
+    general().into_iter().chain(withdrawal_log()).collect()
+}
+
+fn withdrawal_log() -> [Task; 4] {
+    [
+        Task::driver("withdrawal log", "Logs withdrawals and erasures on the volume")
+            .runs(|node| withdrawals::write(node)),
+        Task::driver("withdrawal peers", "Copies the other nodes' withdrawal logs")
+            .runs(|node| withdrawals::peers::follow(node)),
+        Task::driver("withdrawal copy", "Copies the withdrawal log to the backups")
+            .runs(|node| withdrawals::bucket::follow(node)),
+        Task::driver("withdrawal replay", "Repeats withdrawals after a rewind")
+            .runs(|node| withdrawals::replay::follow(node)),
+    ]
+}
+
+fn general() -> Vec<Task> {
     vec![
         Task::job(Kind::JournalTrimming, "Deletes old journal records")
             .runs(|node| Box::pin(journal_trim::run(Arc::clone(node)))),
@@ -43,6 +60,7 @@ pub(crate) fn list() -> Vec<Task> {
         Task::periodic("leader handover", "Moves leadership off a cut-off node")
             .runs(|node| reachability::hand_over_leadership(node)),
         Task::periodic("rewind grace", "Confirms rewinds after their grace period")
+            .only_if(|node| node.config.storage.rewind_grace_days > 0)
             .runs(|node| rewind::confirm_after_grace(node)),
         Task::periodic("abandoned copies", "Deletes copies that ended moves have left")
             .runs(|node| repartition::abandoned::run(&node.runtime, &node.control)),

@@ -139,6 +139,11 @@ impl Jobs {
         &self.cluster
     }
 
+    /// Returns the current section `[backup]`.
+    pub fn configuration(&self) -> tim_config::Backup {
+        self.config.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// The operator waits for a call and repeats it, so only the tasks that a call starts retry persistently.
     fn place(&self, name: &str, retries: Retries) -> Result<Place, Report> {
         let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();

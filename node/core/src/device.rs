@@ -10,6 +10,7 @@ pub mod origin;
 pub mod sign_on;
 #[cfg(test)]
 mod tests;
+pub mod withdrawn;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -78,3 +78,4 @@ pub mod tenant;
 pub mod time;
 pub mod view;
 pub mod webhook;
+pub mod withdrawal;

@@ -245,19 +245,26 @@ impl Timeline {
 
     /// Returns the row of a database that holds its part of a backup. One point in time needs no repair.
     #[must_use]
-    pub fn restored(server: Server, epoch: u64, intact_ms: i64) -> Self {
+    pub fn restored(database: &DatabaseName, server: Server, epoch: u64, intact_ms: i64) -> Self {
         let repair = Repair {
             epoch,
             completed: epoch,
             ..Repair::default()
         };
+        let rewind = Rewind {
+            epoch,
+            cause: Cause::Restore,
+            intact_ms,
+        };
+        let record = Record {
+            state: State::Confirmed,
+            replayed: Some(0),
+            ..Record::new(database.clone(), rewind)
+        };
         Self {
             marked_ms: epoch.cast_signed() * 1_000,
-            rewind: Some(Rewind {
-                epoch,
-                cause: Cause::Restore,
-                intact_ms,
-            }),
+            rewind: Some(rewind),
+            ledger: Ledger::from_iter([record]),
             ..Self::new(server, repair)
         }
     }
@@ -311,6 +318,7 @@ impl Timeline {
             let (rewind, since_ms) = self.declared(epoch, cause, known);
             let mut record = Record::new(known.database.clone(), rewind);
             record.abandoned = next.mark;
+            record.replayed = Some(0);
             if undone.is_some_and(|first| !next.ledger.undo(&known.database, first)) {
                 record.state = State::Undone;
             }

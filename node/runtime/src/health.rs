@@ -29,6 +29,10 @@ pub enum Component {
     Fences,
     /// The repair after a rewind.
     Rewind,
+    /// The replay of the withdrawal log after a rewind.
+    Replay,
+    /// The withdrawal log on the node's volume.
+    WithdrawalLog,
     /// The connections to other nodes.
     Peers,
     Secret,

@@ -9,6 +9,7 @@ use crate::drain;
 use crate::layers::Layers;
 use crate::repartition;
 use crate::storage_key::Rotation;
+use crate::withdrawals::Log;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use std::net::SocketAddr;
@@ -144,6 +145,9 @@ pub(super) async fn build(
     let members = own_generation(&handshaker, membership.members(), &name);
     let links = Links::new(trust.clone(), handshaker.clone(), members.clone());
     let control = open_control(&config, &name, &links, &membership).await?;
+    let withdrawals = Log::open(&config, databases.store())
+        .await
+        .context("open the withdrawal log")?;
     let (runtime, inputs, stream_inputs) = runtime(
         (config, name, addresses),
         (health, basis.metrics, basis.descriptors),
@@ -180,6 +184,7 @@ pub(super) async fn build(
         control,
         drain,
         rotation,
+        withdrawals,
     });
     let running = Running {
         inputs,

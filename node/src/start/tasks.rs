@@ -112,6 +112,7 @@ fn serve_peers(node: &Arc<Layers>, server: PeerServer, supervisor: &mut Supervis
     .add_service(crate::overview::service(Arc::clone(node)))
     .add_service(tim_node_service::mailboxes::peer_service(&node.service.mailboxes))
     .add_service(node.service.ceilings_service())
+    .add_service(crate::withdrawals::peers::service(Arc::clone(node)))
     .add_service(node.control.service());
     if let Some(link) = &node.border {
         routes = link.border().add_peer_service(routes);

@@ -56,13 +56,16 @@ fn describe(summary: &Summary, grace_days: u32, lost_accounts: Option<u64>) -> O
         diverged: summary.is_diverged(),
         confirms_at_unix_seconds: deadlines.and_then(|all| all.into_iter().max()),
         lost_accounts,
+        awaits_replay: summary.ledger.awaiting_replay().next().is_some(),
     })
 }
 
 /// Returns whether an administrator should look at it.
 pub(crate) fn is_open(rewind: &Rewind, now_seconds: u64) -> bool {
     let is_news = !rewind.acknowledged && now_seconds < rewind.epoch + REPORTED_SECONDS;
-    rewind.state == State::Unconfirmed.name() || (rewind.state == State::Confirmed.name() && is_news)
+    rewind.awaits_replay
+        || rewind.state == State::Unconfirmed.name()
+        || (rewind.state == State::Confirmed.name() && is_news)
 }
 
 #[cfg(test)]
@@ -95,6 +98,7 @@ mod tests {
             json!({
                 "epoch": 7, "repaired": false, "repairProgress": 0.99, "databases": [database], "state": "unconfirmed",
                 "acknowledged": false, "diverged": false, "confirmsAtUnixSeconds": 86_407, "lostAccounts": null,
+                "awaitsReplay": false,
             })
         );
         summary.repair.completed = 7;

@@ -29,7 +29,7 @@ mod tables;
 
 pub use maintenance::{
     backup, expired_rows, expiry, import, packing, probe, repair, repartition, retention, rewind, rotation,
-    sample,
+    sample, withdrawals,
 };
 pub use operations::{
     account, append, backlog, erase, gap, heads, history, inbox, load, replication, sent, skip,

@@ -13,3 +13,4 @@ pub mod retention;
 pub mod rewind;
 pub mod rotation;
 pub mod sample;
+pub mod withdrawals;

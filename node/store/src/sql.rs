@@ -57,3 +57,4 @@ pub(crate) mod timeline;
 pub(crate) mod topology;
 pub(crate) mod transaction;
 pub(crate) mod usage;
+pub(crate) mod withdrawal;

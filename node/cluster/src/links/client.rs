@@ -21,6 +21,7 @@ use tim_proto::peer::v1::passwords_client::PasswordsClient;
 use tim_proto::peer::v1::presence_client::PresenceClient;
 use tim_proto::peer::v1::raft_client::RaftClient;
 use tim_proto::peer::v1::streams_client::StreamsClient;
+use tim_proto::peer::v1::withdrawals_client::WithdrawalsClient;
 use tim_proto::peer::v1::{FeaturesReply, FeaturesRequest};
 use tim_trust::links::{channel, dial, explain, unreachable};
 use tokio_util::sync::CancellationToken;
@@ -134,6 +135,11 @@ impl Link {
     /// Returns the client for the sums of the storage ceilings.
     pub fn ceilings(&self) -> CeilingsClient<Channel> {
         CeilingsClient::new(self.channel.clone())
+    }
+
+    /// Returns a client that copies the withdrawal log.
+    pub fn withdrawals(&self) -> WithdrawalsClient<Channel> {
+        WithdrawalsClient::new(self.channel.clone())
     }
 
     /// Returns the client for the cluster overview.

@@ -156,6 +156,17 @@ impl Stamps {
         self.revoked.advance(writer);
     }
 
+    /// Takes over the later block of `logged`, and with `is_revoked` its credential and revocation too.
+    pub fn repeat_withdrawal(&mut self, logged: &Self, is_revoked: bool) {
+        (self.block, self.blocked_until_ms) =
+            (self.block, self.blocked_until_ms).max((logged.block, logged.blocked_until_ms));
+        if is_revoked {
+            self.creations.extend(&logged.creations);
+            self.credential = logged.credential;
+            self.revoked = self.revoked.max(logged.revoked);
+        }
+    }
+
     /// Records a write to all fields of the profile. [`profile::update`] writes single ones.
     pub fn change_profile(&mut self, writer: Writer) {
         self.profile.advance(writer);

@@ -179,6 +179,28 @@ impl MemberState {
         flags(self) != flags(other) || self.view() != other.view()
     }
 
+    /// Returns only what it has cleared and hidden, in a conversation that ends at `head` and `newest_ns`. A
+    /// rewind assigns the numbers after `head` again.
+    #[must_use]
+    pub fn concealed_through(&self, head: Seq, newest_ns: i64) -> Self {
+        let limited = |prefix: Prefix| match prefix.end.as_seq() {
+            Some(seq) => Prefix::new(seq.min(head).into(), prefix.events),
+            None => prefix,
+        };
+        Self {
+            cleared: limited(self.cleared),
+            hidden: limited(self.hidden),
+            hidden_ns: self.hidden_ns.min(newest_ns),
+            ..Self::default()
+        }
+    }
+
+    /// Returns whether it has cleared or hidden more than `before`.
+    #[must_use]
+    pub fn conceals_more_than(&self, before: &Self) -> bool {
+        self.view() != before.view()
+    }
+
     fn view(&self) -> (Prefix, Prefix, i64) {
         (self.cleared, self.hidden, self.hidden_ns)
     }

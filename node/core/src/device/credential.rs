@@ -89,6 +89,22 @@ impl Credentials {
         valid.any(|register| register.credential.iter().any(|one| one.digest == *digest))
     }
 
+    /// Returns the digests of the credentials that have been neither revoked nor replaced.
+    pub(super) fn held(&self) -> impl Iterator<Item = TokenDigest> {
+        let valid = self.0.values().filter(|register| !register.is_revoked);
+        valid.filter_map(|register| Some(register.credential.as_ref()?.digest))
+    }
+
+    /// Revokes the credentials of these tokens.
+    pub(super) fn revoke_tokens(&mut self, digests: &[TokenDigest]) {
+        for register in self.0.values_mut() {
+            register.is_revoked |= register
+                .credential
+                .iter()
+                .any(|one| digests.contains(&one.digest));
+        }
+    }
+
     /// Revokes every credential.
     pub fn revoke_all(&mut self) {
         for register in self.0.values_mut() {

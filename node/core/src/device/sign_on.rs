@@ -130,6 +130,27 @@ impl SignOns {
         *self == Self::default()
     }
 
+    /// Returns the links that were removed since `before`, each with the time of its removal.
+    pub(super) fn unlinked_since(&self, before: &Self) -> Vec<(Key, i64)> {
+        let was_linked = |key: &Key| before.links.get(key).is_some_and(|link| !link.is_removed);
+        let removed = self
+            .links
+            .iter()
+            .filter(|(key, link)| link.is_removed && was_linked(key));
+        removed.map(|(key, link)| (*key, link.changed_ms)).collect()
+    }
+
+    /// Removes a link that is older than `removed_ms`.
+    pub(super) fn unlink_older(&mut self, key: &Key, removed_ms: i64) {
+        if let Some(link) = self
+            .links
+            .get_mut(key)
+            .filter(|link| link.changed_ms < removed_ms)
+        {
+            link.remove(removed_ms);
+        }
+    }
+
     /// Makes all authentications so far worthless.
     pub fn require_authentication(&mut self, now_ms: i64) {
         self.not_before_ms = self.not_before_ms.max(now_ms);

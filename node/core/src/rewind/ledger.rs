@@ -11,6 +11,7 @@ use crate::id::{DatabaseName, Epoch};
 const DATABASE_RECORDS_MAX: usize = 16;
 const RECORDS_MAX: usize = 256;
 const ACKNOWLEDGED: &str = "acknowledged";
+const REPLAYED: &str = "replayed=";
 const DAY_SECONDS: u64 = 86_400;
 
 /// Whether a rewind's loss is final. Of two copies of a record, the later variant wins.
@@ -51,6 +52,9 @@ pub struct Record {
     /// The databases that took over ranges which the new branch lacks, each with the highest epoch under
     /// which it did.
     pub stand_ins: BTreeMap<DatabaseName, Epoch>,
+    /// For how many of the involved databases the withdrawal log has been replayed. `None` if a node without
+    /// that log declared the rewind.
+    pub replayed: Option<usize>,
 }
 
 impl Record {
@@ -65,6 +69,23 @@ impl Record {
             abandoned: HighWaterMark::default(),
             has_writes: false,
             stand_ins: BTreeMap::new(),
+            replayed: None,
+        }
+    }
+
+    /// Returns whether its databases stay closed until the withdrawal log has been replayed. A further
+    /// stand-in needs another replay.
+    #[must_use]
+    pub fn awaits_replay(&self) -> bool {
+        self.state != State::Undone && self.replayed.is_some_and(|count| count <= self.stand_ins.len())
+    }
+
+    /// Returns the record after a replay into all of its databases.
+    #[must_use]
+    pub fn after_replay(&self) -> Self {
+        Self {
+            replayed: Some(self.stand_ins.len() + 1),
+            ..self.clone()
         }
     }
 
@@ -78,7 +99,8 @@ impl Record {
     /// never does.
     #[must_use]
     pub fn confirms_at(&self, grace_days: u32) -> Option<u64> {
-        let is_due = self.state == State::Unconfirmed && grace_days > 0;
+        // Only an administrator accepts an incomplete withdrawal log.
+        let is_due = self.state == State::Unconfirmed && grace_days > 0 && !self.awaits_replay();
         is_due.then(|| self.rewind.epoch + u64::from(grace_days) * DAY_SECONDS)
     }
 
@@ -100,6 +122,7 @@ impl Record {
         self.abandoned = self.abandoned.max(other.abandoned);
         self.is_acknowledged |= other.is_acknowledged;
         self.has_writes |= other.has_writes;
+        self.replayed = self.replayed.max(other.replayed);
         for (database, epoch) in &other.stand_ins {
             self.add_stand_in(database, *epoch);
         }
@@ -126,6 +149,9 @@ impl Record {
             abandoned: HighWaterMark(words.next()?.parse().ok()?),
             has_writes: words.next()?.parse().ok()?,
             is_acknowledged: words.clone().any(|word| word == ACKNOWLEDGED),
+            replayed: words
+                .clone()
+                .find_map(|word| word.strip_prefix(REPLAYED)?.parse().ok()),
             stand_ins: words.filter_map(stand_in).collect(),
         })
     }
@@ -176,6 +202,9 @@ impl fmt::Display for Ledger {
             if record.is_acknowledged {
                 write!(formatter, " {ACKNOWLEDGED}")?;
             }
+            if let Some(count) = record.replayed {
+                write!(formatter, " {REPLAYED}{count}")?;
+            }
             writeln!(formatter)?;
         }
         Ok(())
@@ -203,6 +232,11 @@ impl Ledger {
     /// Returns the unconfirmed records, the oldest first.
     pub fn unconfirmed(&self) -> impl Iterator<Item = &Record> {
         self.0.iter().filter(|record| record.state == State::Unconfirmed)
+    }
+
+    /// Returns the records that [await a replay](Record::awaits_replay), the oldest first.
+    pub fn awaiting_replay(&self) -> impl Iterator<Item = &Record> {
+        self.0.iter().filter(|record| record.awaits_replay())
     }
 
     /// Returns a database's record of an epoch.

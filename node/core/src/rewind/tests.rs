@@ -107,7 +107,7 @@ fn empty_database_is_rewound_only_if_it_failed_over_and_was_in_use() {
 
 #[test]
 fn failover_soon_after_a_restore_still_shows_the_restore() {
-    let row = Timeline::restored(server("7 1", false), NOW_MS.unsigned_abs() / 1_000, 5);
+    let row = Timeline::restored(&name(0), server("7 1", false), NOW_MS.unsigned_abs() / 1_000, 5);
     let after = |millis| {
         let known = Known {
             now_ms: NOW_MS + millis,
@@ -230,7 +230,8 @@ fn writes_on_the_copy_or_a_stand_in_keep_the_gate_closed_until_confirmed() {
 #[test]
 fn rewind_without_a_record_is_confirmed_only_if_it_is_repaired() {
     for (completed, expected) in [(0, "restore unconfirmed"), (7, "restore confirmed")] {
-        let mut row = Timeline::restored(Server::default(), 7, 0);
+        let mut row = Timeline::restored(&name(0), Server::default(), 7, 0);
+        row.ledger = Ledger::default();
         row.repair.completed = completed;
         row.record_own_rewind(&name(0));
         assert_eq!(history(&row), [expected]);

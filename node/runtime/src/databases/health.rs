@@ -55,6 +55,7 @@ impl Evidence {
             | StoreError::RowTooNew { .. }
             | StoreError::TooLarge { .. }
             | StoreError::RepairPending
+            | StoreError::ReplayPending { .. }
             | StoreError::RewindUnconfirmed
             | StoreError::StaleTerm { .. }
             | StoreError::StepRefused { .. }

@@ -348,7 +348,9 @@ impl Databases {
             Ok(_) => self.health.answered(database, wrote),
             Err(StoreError::FenceRefused { .. }) => self.need_map.notify_one(),
             Err(StoreError::ServerChanged { .. }) => self.need_probe.notify_waiters(),
-            Err(StoreError::RepairPending | StoreError::RewindUnconfirmed) => {}
+            Err(
+                StoreError::RepairPending | StoreError::ReplayPending { .. } | StoreError::RewindUnconfirmed,
+            ) => {}
             Err(error) => self.health.failed(database, error, wrote, crate::clock::now()),
         }
     }

@@ -459,7 +459,7 @@ causes! {
         what: "An operation waits until a rewind is confirmed.",
         why: "A database has gone back in time, and the newer one may still return.",
         meaning: "Nothing is deleted because of the rewind, and no range moves from or to that database. Chat continues.",
-        remedy: "correct the DSN if it leads to an old copy; otherwise run tim acknowledge, or wait for storage.rewind_grace_days",
+        remedy: "correct the DSN if it leads to an old copy; otherwise run tim acknowledge",
         severity: Retried,
     }
 
@@ -731,5 +731,35 @@ causes! {
         meaning: "Nothing was changed. The other databases keep serving.",
         remedy: "name a backup with --from, or give up the data with --accept-loss",
         severity: Stays,
+    }
+
+    REPLAY_PENDING = "TIM-S220" {
+        name: "replay_pending",
+        reason: "ReplayPending",
+        what: "A database admits no client until the withdrawal log has been replayed.",
+        why: "It was restored or has lost commits, and so may lack bans, deletions, new passwords and other withdrawals.",
+        meaning: "Requests for its accounts and conversations fail, usually for seconds. Other databases keep serving.",
+        remedy: "retry; if tim status reports that the withdrawal log may be incomplete, run tim acknowledge to accept that",
+        severity: Retried,
+    }
+
+    WITHDRAWALS_INCOMPLETE = "TIM-S221" {
+        name: "withdrawals_incomplete",
+        reason: "WithdrawalsIncomplete",
+        what: "Clients stay out, because the withdrawal log is missing or may be incomplete.",
+        why: "A database went back to a time before the log begins, or a node that wrote the log did not stop cleanly and is absent.",
+        meaning: "Banned or deleted accounts, old passwords and erased messages may have returned. The database serves no client until that is accepted.",
+        remedy: "start the absent nodes with their volumes, or run tim acknowledge to accept it and then repeat the missing bans and deletions",
+        severity: Stays,
+    }
+
+    WITHDRAWAL_LOG_UNWRITABLE = "TIM-S222" {
+        name: "withdrawal_log_unwritable",
+        reason: "WithdrawalLogUnwritable",
+        what: "The withdrawal log cannot be written or copied.",
+        why: "The node's volume is full or read-only, or the place of the backups rejects the copy.",
+        meaning: "Withdrawals still take effect. After a restore, clients may stay out until an administrator accepts an incomplete log.",
+        remedy: "free space on the node's volume, or check the backup bucket and its credentials",
+        severity: Retried,
     }
 }

@@ -53,7 +53,7 @@ impl Default for Storage {
             connect_timeout_millis: 3_000,
             statement_timeout_millis: 5_000,
             retry_interval_millis: 2_000,
-            rewind_grace_days: 7,
+            rewind_grace_days: 0,
             ready_when_read_only: false,
             pack_after_days: 0,
             retention: Retention::default(),

@@ -270,6 +270,9 @@ pub struct RewindStatus {
     /// The accounts that a confirmation deletes. Absent until they are counted.
     #[prost(uint64, optional, tag = "9")]
     pub n_lost_accounts: ::core::option::Option<u64>,
+    /// A database admits no client until the withdrawal log has been replayed, or its gaps accepted.
+    #[prost(bool, tag = "10")]
+    pub awaits_replay: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AcknowledgeRewindRequest {

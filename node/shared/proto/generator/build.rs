@@ -26,6 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         "tim/peer/v1/directory.proto",
         "tim/peer/v1/mailboxes.proto",
         "tim/peer/v1/ceilings.proto",
+        "tim/peer/v1/withdrawals.proto",
         "tim/control/v1/node.proto",
         "tim/border/v1/link.proto",
         "tim/border/v1/replication.proto",

@@ -11,7 +11,13 @@ const SHOWN_SECONDS: i64 = 7 * 86_400;
 pub fn latest<'a>(reports: impl IntoIterator<Item = &'a RewindStatus>) -> Option<&'a RewindStatus> {
     let known = |one: &&RewindStatus| {
         let progress = (one.epoch, one.repaired, one.acknowledged, !one.state.is_empty());
-        (progress, one.n_lost_accounts, one.databases.len(), percent(one))
+        (
+            progress,
+            one.n_lost_accounts,
+            one.databases.len(),
+            percent(one),
+            one.awaits_replay,
+        )
     };
     reports.into_iter().max_by_key(known)
 }
@@ -79,6 +85,9 @@ pub fn confirms_at(rewind: &RewindStatus) -> Option<Timestamp> {
 /// Returns the state of the repair, and what a confirmation would give up.
 pub fn outcome(rewind: &RewindStatus) -> String {
     let mut parts = vec![repair(rewind)];
+    if rewind.awaits_replay {
+        parts.push("clients wait for the withdrawal log".to_owned());
+    }
     if is_unconfirmed(rewind) {
         parts.extend(
             rewind

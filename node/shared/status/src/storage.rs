@@ -136,6 +136,8 @@ pub struct Rewind {
     pub confirms_at_unix_seconds: Option<u64>,
     /// `None` until they are counted.
     pub lost_accounts: Option<u64>,
+    /// Whether a database admits no client until the withdrawal log has been replayed.
+    pub awaits_replay: bool,
 }
 
 impl From<Rewind> for api::RewindStatus {
@@ -150,6 +152,7 @@ impl From<Rewind> for api::RewindStatus {
             diverged: rewind.diverged,
             confirms_at_unix_seconds: rewind.confirms_at_unix_seconds,
             n_lost_accounts: rewind.lost_accounts,
+            awaits_replay: rewind.awaits_replay,
         }
     }
 }

@@ -11,6 +11,7 @@ mod identities;
 mod profile;
 mod record;
 mod votes;
+mod withdrawn;
 
 use tim_core::border::account::CredentialChange;
 use tim_core::id::{AccountId, Epoch};
@@ -45,6 +46,7 @@ pub use profile::{ProfileUpdate, update_profile};
 pub(crate) use record::write_tombstone;
 pub use record::{Merged, deleted, kept_senders, merge, record, records};
 pub use votes::{is_claimed, vote};
+pub(crate) use withdrawn::{repeat_keys, repeat_revocation};
 
 /// The result of looking up an account ID.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

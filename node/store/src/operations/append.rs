@@ -12,6 +12,7 @@ mod disk_full;
 mod events;
 mod load;
 mod signed;
+mod withdrawn;
 mod write;
 
 use std::collections::{BTreeSet, HashMap};
@@ -435,6 +436,8 @@ impl Locked<'_> {
                 .notices
                 .add(database, one.batch, (verdicts, state), now.wall_ns)?;
         }
+        let withdrawal = withdrawn::of(one.batch, (locked, self.members), self.targets, &decision);
+        writes.withdrawals.extend(withdrawal);
         let peers = own.map(|_| topology.map_or(&[][..], |topology| topology.peers.as_slice()));
         self.record(database, one, decision, peers, writes)
     }

@@ -45,6 +45,7 @@ pub use entries::{ErasedPage, entries};
 pub use freed_id::hide_history;
 pub use lost::{count_lost, delete_lost, lost_accounts, reserve_lost, reserved_accounts};
 pub use removal::{finish_deletion, remove_conversation, remove_devices, remove_listing, remove_traces};
+pub(crate) use room::replace_room;
 pub use room::{Detached, detach_from_room, detach_with_successor, heirs};
 
 /// Whether a deleted account's ID can be reused.

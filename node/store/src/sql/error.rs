@@ -143,6 +143,11 @@ pub enum StoreError {
     /// The operation must wait for the repair after a rewind. Nothing changed; retry.
     #[error("the cluster is being repaired after a database went back in time")]
     RepairPending,
+    /// The database is closed until the withdrawal log has been replayed. Nothing changed; retry.
+    #[error(
+        "database {database} went back in time, and admits no client until the withdrawal log is replayed"
+    )]
+    ReplayPending { database: DatabaseName },
     /// The operation would make a loss final that may still be undone. Nothing changed; retry once it is
     /// confirmed.
     #[error("a database went back in time, and the loss has not been confirmed")]
@@ -395,6 +400,7 @@ impl StoreError {
             | Self::DiskFull { .. }
             | Self::ServerChanged { .. }
             | Self::RepairPending
+            | Self::ReplayPending { .. }
             | Self::RewindUnconfirmed
             | Self::Empty { .. }
             | Self::HeldData { .. }
@@ -457,6 +463,7 @@ impl StoreError {
             Self::OlderNodeRuns { .. } => &storage::OLDER_NODE_RUNS,
             Self::ServerChanged { .. } => &storage::SERVER_CHANGED,
             Self::RepairPending => &storage::REWOUND,
+            Self::ReplayPending { .. } => &storage::REPLAY_PENDING,
             Self::RewindUnconfirmed => &storage::REWIND_UNCONFIRMED,
             Self::Empty { .. } => &storage::DATABASE_EMPTY,
             Self::HeldData { .. } => &storage::CLUSTER_HELD_DATA,

@@ -76,6 +76,10 @@ pub(crate) struct Shared {
     pub(crate) protections: OnceLock<Protections>,
     /// See [`Store::loss_of`].
     losses: RwLock<BTreeMap<DatabaseName, StoreError>>,
+    /// See [`crate::withdrawals::attach`].
+    pub(crate) withdrawal_log: OnceLock<tokio::sync::mpsc::Sender<crate::sql::withdrawal::Committed>>,
+    /// See [`crate::withdrawals::close_rewound`].
+    pub(crate) closes_rewound: AtomicBool,
 }
 
 /// Takes the numbers of the recorded settings. Returns those to record instead, or a list of those that the
@@ -209,6 +213,8 @@ impl Store {
             observer: OnceLock::new(),
             protections: OnceLock::new(),
             losses: RwLock::default(),
+            withdrawal_log: OnceLock::new(),
+            closes_rewound: AtomicBool::new(false),
         };
         Self {
             shared: Arc::new(shared),

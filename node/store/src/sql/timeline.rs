@@ -96,6 +96,8 @@ pub(crate) struct Seen {
     mark: Arc<AtomicU64>,
     /// The row, as of the last time that it was intact.
     row: Mutex<Option<Timeline>>,
+    /// The highest epoch of such a row. The ledger has its records.
+    pub(crate) row_epoch: AtomicU64,
     /// Set by every commit that has taken a fence.
     pub(crate) has_writes: AtomicBool,
     /// The highest epoch under which this store has committed users' data.
@@ -141,6 +143,12 @@ impl Timelines {
         for (record, seen) in seen {
             self.raise(&seen, HighWaterMark::first(record.rewind.epoch));
         }
+    }
+
+    /// Returns whether a database is closed until the withdrawal log has been replayed.
+    pub(crate) fn awaits_replay(&self, name: &DatabaseName) -> bool {
+        let ledger = self.ledger.borrow();
+        ledger.awaiting_replay().any(|record| record.involves(name))
     }
 
     /// Returns the rows that have been read. The epoch may be newer than all of them.
@@ -252,6 +260,7 @@ impl Database {
         self.inner.shared.timelines.adopt_ledger(&row.ledger);
         let seen = &self.inner.timeline;
         let mark = row.mark;
+        seen.row_epoch.fetch_max(mark.epoch(), Ordering::SeqCst);
         let mut held = seen.row.lock().unwrap_or_else(PoisonError::into_inner);
         // Reads can finish in any order.
         let order = |row: &Timeline| (row.mark, row.repair.completed);
@@ -305,6 +314,7 @@ impl Transaction {
         inner.timeline.has_writes.store(true, Ordering::Relaxed);
         if epoch > 0
             && self.written.has_user_data()
+            && !crate::sql::withdrawal::is_replaying()
             && inner.timeline.written_epoch.fetch_max(epoch, Ordering::SeqCst) < epoch
         {
             let ledger = &inner.shared.timelines.ledger;

@@ -34,7 +34,7 @@ use sqlite::SqliteTransaction;
 
 use crate::sql::connection::{Connections, Isolation, Lease, Response, within};
 use crate::sql::dsn::Engine;
-use crate::sql::error::{DriverError, StoreError};
+use crate::sql::error::{Changed, DriverError, StoreError};
 use crate::sql::fence::{Access, Fence};
 use crate::sql::invalidations::{Write, Written};
 use crate::sql::large_reads::LargeReads;
@@ -43,6 +43,7 @@ use crate::sql::queue::Permit;
 use crate::sql::schema::{CHANGE, Table};
 use crate::sql::statement::{Cell, MAX_FEW_ROWS, OnConflict, Row, piece};
 use crate::sql::store::Database;
+use crate::sql::withdrawal::Withdrawal;
 
 /// What a statement does. The two names form `db.query.summary` of the OpenTelemetry conventions.
 #[derive(Debug, Clone, Copy)]
@@ -114,6 +115,8 @@ pub(crate) struct Transaction {
     /// The keys in the change table of the rows that were deleted in those ranges.
     deleted: std::sync::Mutex<BTreeSet<Row>>,
     pub(crate) written: Written,
+    /// The changes that go to the withdrawal log after the commit.
+    pub(crate) withdrawals: Vec<Withdrawal>,
     pub(crate) large_reads: LargeReads,
     /// Its statements run outside a transaction; see [`Database::read`].
     pub(crate) is_unlocked: bool,
@@ -364,6 +367,24 @@ impl Transaction {
     /// [`StoreError::CommitInDoubt`] if the response was lost. After any other error, nothing was changed.
     #[tim_macros::boxed]
     pub(crate) async fn commit(mut self) -> Result<(), StoreError> {
+        if self.withdrawals.is_empty() {
+            return self.commit_rows().await;
+        }
+        let withdrawals = std::mem::take(&mut self.withdrawals);
+        let database = self.database.clone();
+        let committed = self.commit_rows().await;
+        // The retry of a commit in doubt may find nothing left to change.
+        if committed
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.changed() == Changed::Perhaps)
+        {
+            database.inner.shared.log_withdrawals(withdrawals).await;
+        }
+        committed
+    }
+
+    async fn commit_rows(mut self) -> Result<(), StoreError> {
         let deleted = std::mem::take(self.deleted.get_mut().unwrap_or_else(PoisonError::into_inner));
         if !deleted.is_empty() {
             self.record_with_deletions(deleted).await?;
@@ -565,6 +586,7 @@ impl Database {
             changes: BTreeMap::new(),
             deleted: std::sync::Mutex::default(),
             written: Written::default(),
+            withdrawals: Vec::new(),
             large_reads: LargeReads::new(access),
             is_unlocked: false,
             may_assume_fences: false,

@@ -14,6 +14,7 @@ use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 
 /// The most blocks in one page.
 pub const MAX_LISTED_BLOCKS: u32 = 1_000;
@@ -151,6 +152,11 @@ pub(crate) async fn write(
         // not win.
         version: before.map_or(now_ms, |before| now_ms.max(before.version + 1)),
     };
+    transaction.withdrawals.push(Withdrawal::Block {
+        account: account.clone(),
+        until_ms,
+        version: row.version,
+    });
     transaction.upsert(vec![row]).await
 }
 

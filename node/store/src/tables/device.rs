@@ -13,6 +13,7 @@ use crate::sql::keys::RowKey;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::tables::roster::DEVICES;
 
 fn place<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
@@ -103,6 +104,20 @@ pub(crate) async fn revoke_credentials(
         write(transaction, account, &after, version + 1).await?;
     }
     Ok(())
+}
+
+/// Logs the access that a change of the list has ended.
+pub(crate) fn log_withdrawn(
+    transaction: &mut Transaction,
+    account: &AccountId,
+    before: &DeviceList,
+    after: &DeviceList,
+) {
+    if let Some(withdrawn) = after.withdrawn_since(before) {
+        transaction
+            .withdrawals
+            .push(Withdrawal::Devices(account.clone(), withdrawn));
+    }
 }
 
 /// The account's row must be locked.

@@ -21,6 +21,7 @@ use crate::sql::param::params;
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::system::poll::{self, Poll, PollPosition};
 use crate::tables::device;
 
@@ -217,6 +218,20 @@ pub(crate) async fn remove(
     apply(transaction, &devices, &|_, _| None).await
 }
 
+/// Deletes a registration unless it was made or renewed after `registered_ms`. The caller holds its fence.
+pub(crate) async fn remove_older(
+    transaction: &mut Transaction,
+    account: &AccountId,
+    class: DeviceClass,
+    registered_ms: i64,
+) -> Result<(), StoreError> {
+    let account = account.clone();
+    let device = DeviceId { account, class };
+    let update =
+        |_, stored: Option<Registration>| stored.filter(|stored| stored.registered_ms > registered_ms);
+    apply(transaction, &[&device], &update).await
+}
+
 /// Deletes all registrations of an account whose access is revoked. The caller has locked its row.
 #[tim_macros::boxed]
 pub(crate) async fn remove_all(transaction: &mut Transaction, account: &AccountId) -> Result<(), StoreError> {
@@ -284,6 +299,18 @@ async fn apply(
     let mut deleted = Vec::new();
     let mut written = Vec::new();
     for one in locked.into_values() {
+        if let Some(before) = &one.before
+            && one
+                .after
+                .as_ref()
+                .is_none_or(|after| after.address != before.address)
+        {
+            transaction.withdrawals.push(Withdrawal::Push {
+                account: one.device.account.clone(),
+                class: one.device.class,
+                registered_ms: before.registered_ms,
+            });
+        }
         if one.after.is_none() && transaction.may_delete(placement::slot(one.device.account.as_bytes())) {
             deleted.extend(one.row);
         } else if one.after != one.before {

@@ -21,6 +21,7 @@ use crate::sql::keys::RowKey;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 
 pub use borrowed::{
     Counter, CreationRecord, change_or_create, count_up, creation_record, put_creation_record,
@@ -149,7 +150,16 @@ pub async fn take(database: &Database, epoch: Epoch, token: &[u8], now_ms: i64) 
                 .add(Column::Used.eq(Flag(false)))
                 .add(Column::ExpiresMs.gt(now_ms));
             let used = (Column::Used, Flag(true));
-            Ok(transaction.update_where::<Entity>(used, redeemable).await? == 1)
+            let is_taken = transaction.update_where::<Entity>(used, redeemable).await? == 1;
+            if is_taken {
+                // An unused token has the first version.
+                transaction.withdrawals.push(Withdrawal::Token {
+                    slot,
+                    key,
+                    version: 2,
+                });
+            }
+            Ok(is_taken)
         })
         .await
 }
@@ -179,8 +189,16 @@ pub async fn change(
                 if answers[place].is_ok()
                     && let Some((mut row, version)) = lock_token(transaction, token).await?
                 {
+                    let (was_used, expired_ms) = (row.used, row.expires_ms);
                     if change(&mut row) {
                         changed.push(token_row(database, token, &row, version)?);
+                        if row.used != was_used || row.expires_ms < expired_ms {
+                            let (slot, key) = token_key(database, token);
+                            let version = version + 1;
+                            transaction
+                                .withdrawals
+                                .push(Withdrawal::Token { slot, key, version });
+                        }
                     }
                     answers[place] = Ok(Some(row));
                 }

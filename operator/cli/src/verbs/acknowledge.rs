@@ -48,6 +48,11 @@ pub async fn run(
     terminal.message(summary);
     check(latest, arguments.epoch.unwrap_or(epoch))?;
     target.check_changeable(&cluster).await?;
+    if latest.awaits_replay {
+        terminal.message(
+            "Clients will be admitted, although the withdrawal log may lack bans, deletions and new passwords.",
+        );
+    }
     terminal.message("The lost accounts' friendships, memberships and files will be deleted for good.");
     terminal.message("GET /api/v1/cluster/rewind/accounts of the admin API lists the accounts.");
     confirm(terminal, &cluster, arguments.yes)?;
@@ -69,7 +74,7 @@ fn check(latest: &RewindStatus, epoch: u64) -> Outcome<()> {
             format!("the latest rewind is {}, not {epoch}", latest.epoch),
             "check tim status",
         )
-    } else if latest.n_lost_accounts.is_none() {
+    } else if latest.n_lost_accounts.is_none() && !latest.awaits_replay {
         (
             "the lost accounts have not been counted yet".to_owned(),
             "wait for the repair, which tim status shows",

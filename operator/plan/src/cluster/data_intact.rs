@@ -48,7 +48,7 @@ pub(super) fn condition(observed: &Observed) -> Option<Condition> {
     }
     let is_open = |latest: &&RewindStatus| {
         let is_news = !rewind::is_closed(latest) && is_recent(rewind::time(latest));
-        !latest.repaired || rewind::is_unconfirmed(latest) || is_news
+        !latest.repaired || latest.awaits_replay || rewind::is_unconfirmed(latest) || is_news
     };
     let Some(latest) = latest.filter(is_open) else {
         let message = "no node reports a rewind that needs attention";

@@ -90,8 +90,11 @@ impl BorderLink {
                 _ = async { changes.wait_for(|topology| topology.peers.is_empty()).await.is_ok() } => {}
                 () = sweep::until_clean(Arc::clone(runtime)) => {}
             }
-            self.persist(|stored| stored.synced = stored.synced.max(Some(record.resync)))
-                .await;
+            self.persist(|stored| {
+                stored.synced = stored.synced.max(Some(record.resync));
+                stored.caught_up = stored.caught_up.max(record.restored);
+            })
+            .await;
         }
     }
 

@@ -168,6 +168,7 @@ impl BorderLink {
             ),
             Some(mut record) => {
                 record.check_identity(&config).map_err(SyncError::Identity)?;
+                record.restored = record.restored.max(storage::restored_epoch(&runtime.databases));
                 let conflict = retirement::adopt(&self.border, &mut record, &config);
                 runtime
                     .health

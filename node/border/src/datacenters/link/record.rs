@@ -24,6 +24,12 @@ pub(super) struct Record {
     pub(super) resync: u64,
     /// The value of `resync` when the last clean sweep began.
     pub(super) synced: Option<u64>,
+    /// The epoch of the latest rewind in which all databases were restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) restored: Option<u64>,
+    /// The value of `restored` when the last clean sweep began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) caught_up: Option<u64>,
     /// Every member that was ever configured, by number.
     pub(super) members: BTreeMap<u8, Recorded>,
     /// The voters on new accounts. Empty until a majority has been chosen.
@@ -53,6 +59,8 @@ impl Record {
             copied: false,
             resync: 0,
             synced: None,
+            restored: None,
+            caught_up: None,
             members: BTreeMap::new(),
             electorates: Electorates::default(),
         }
@@ -78,6 +86,8 @@ impl Record {
         self.copied |= other.copied;
         self.resync = self.resync.max(other.resync);
         self.synced = self.synced.max(other.synced);
+        self.restored = self.restored.max(other.restored);
+        self.caught_up = self.caught_up.max(other.caught_up);
         self.electorates.merge(other.electorates);
         for (number, theirs) in other.members {
             let member = self.members.entry(number).or_insert_with(|| theirs.clone());
@@ -181,7 +191,7 @@ impl Record {
     pub(super) fn phase(&self) -> Phase {
         match self.synced {
             _ if !self.copied => Phase::Joining,
-            Some(synced) if synced >= self.resync => Phase::Active,
+            Some(synced) if synced >= self.resync && self.caught_up >= self.restored => Phase::Active,
             _ => Phase::Syncing,
         }
     }

@@ -5,6 +5,8 @@ use super::waiting;
 use futures::future::join_all;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::id::DatabaseName;
+use tim_core::rewind::Cause;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::periodic::Periodic;
@@ -36,6 +38,19 @@ pub(super) async fn attempt<T>(operation: impl Future<Output = Result<T, StoreEr
     result
         .inspect_err(|error| tracing::debug!(%error, "cannot access the data centre's state"))
         .ok()
+}
+
+/// Returns the epoch of the latest rewind, if every database that holds a range was restored then or in the
+/// hour before. A restore from before the withdrawal log does not count, so that an upgrade changes no phase.
+pub(super) fn restored_epoch(databases: &Databases) -> Option<u64> {
+    let summary = databases.store().rewind_summary();
+    let epoch_of = |name: &DatabaseName| {
+        let (_, rewind) = summary.databases.iter().find(|(other, _)| other == name)?;
+        let record = summary.ledger.find(name, rewind.epoch)?;
+        (rewind.cause == Cause::Restore && record.replayed.is_some()).then_some(rewind.epoch)
+    };
+    let epochs: Option<Vec<u64>> = databases.map().databases().into_iter().map(epoch_of).collect();
+    epochs?.into_iter().max()
 }
 
 /// The databases that are open and migrated.

@@ -18,6 +18,7 @@ use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::placement;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tim_store::withdrawals::{self, Deleted, Withdrawal};
 use tim_store::{DeletedId, Deletion, Listed, ListedConversation, Removal, job};
 use tokio::sync::Semaphore;
 
@@ -162,6 +163,8 @@ impl Erasure {
         {
             databases.hide_history(conversation, account).await?;
         }
+        let traces = Withdrawal::Traces(Deleted::of(deletion), *conversation, Some(listed.what.clone()));
+        withdrawals::log(databases.store(), traces).await;
         done(databases.remove_listing(account, conversation).await?)
     }
 
@@ -229,6 +232,11 @@ impl Erasure {
             while has_more(databases.remove_conversation(&conversation).await?)? {
                 run.pace_at(placement::slot(&conversation.0)).await?;
             }
+            withdrawals::log(
+                databases.store(),
+                Withdrawal::Traces(Deleted::of(deletion), conversation, None),
+            )
+            .await;
         }
         Ok(())
     }

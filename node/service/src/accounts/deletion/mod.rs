@@ -14,8 +14,11 @@
 mod abandoned;
 mod address;
 mod erasure;
+mod repeat;
 pub mod segments;
 mod steps;
+
+pub use repeat::repeat_erasure;
 
 use super::Accounts;
 use super::endings::settle_ms;

@@ -280,7 +280,7 @@ impl Writer<'_> {
         } else if self.settings.lost_slots > 0 {
             rewound_to(0)
         } else {
-            Timeline::restored(server, self.rewind_epoch, point_ms)
+            Timeline::restored(transaction.database.name(), server, self.rewind_epoch, point_ms)
         };
         transaction.write_timeline(&timeline).await?;
         self.restore.mark_verified(transaction).await

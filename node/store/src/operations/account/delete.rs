@@ -11,6 +11,7 @@ use crate::sql::fence::Access;
 use crate::sql::param::params;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::{Deleted, Withdrawal};
 use crate::tables::deletion::{self, Deletion};
 use crate::tables::outbox::announce_deletion;
 
@@ -56,6 +57,9 @@ pub(crate) async fn begin_deletion_in(
     if let Some(mut begun) = task.flatten() {
         if wanted.sent > begun.sent {
             begun.sent = wanted.sent;
+            transaction
+                .withdrawals
+                .push(Withdrawal::Deletion(Deleted::of(&begun)));
             deletion::write(transaction, slot, &key, &begun, task_version).await?;
             announce_deletion(transaction, wanted, task_version).await?;
             if local_writer(&transaction.database).is_some() {
@@ -71,6 +75,9 @@ pub(crate) async fn begin_deletion_in(
         None => 1,
         Some((version, _)) => version + 1,
     };
+    transaction
+        .withdrawals
+        .push(Withdrawal::Deletion(Deleted::of(wanted)));
     write_tombstone(transaction, wanted, version, informed).await?;
     deletion::write(transaction, slot, &key, wanted, task_version).await?;
     announce_deletion(transaction, wanted, task_version).await?;

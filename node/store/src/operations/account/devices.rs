@@ -53,6 +53,7 @@ pub async fn change_devices<T: Send>(
             let result = change(&mut after, &used);
             if after != before {
                 device::write(transaction, account, &after, version + 1).await?;
+                device::log_withdrawn(transaction, account, &before, &after);
                 let released = after.released_since(&before);
                 push::remove(transaction, account, &released).await?;
                 owe(transaction, account, None).await?;

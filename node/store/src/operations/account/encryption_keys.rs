@@ -20,6 +20,7 @@ use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::system::job::{KeyCursor, Scanned};
 use crate::tables::account_row;
 
@@ -308,6 +309,11 @@ async fn write_keys(
     rekey_pending: bool,
     version: i64,
 ) -> Result<(), StoreError> {
+    if rekey_pending && version > 1 {
+        transaction
+            .withdrawals
+            .push(Withdrawal::Keys(id.clone(), Box::new(keys.clone())));
+    }
     let database = &transaction.database;
     let key = database.keys().account(id);
     let history = if keeps_history(database) {

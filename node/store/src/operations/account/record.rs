@@ -14,6 +14,7 @@ use super::delete::begin_deletion_in;
 use super::domains::stored_domain;
 use super::encryption_keys::{keeps_history, keys_in, write_merged_keys};
 use super::votes::erase_vote;
+use super::withdrawn::log_access;
 use crate::sql::admit::Admitted;
 use crate::sql::column::{KeyedId, RowSlot, Sealed};
 use crate::sql::contents::Fields;
@@ -308,7 +309,11 @@ pub(super) async fn write_change(
         device::revoke_credentials(transaction, &after.id).await?;
         push::remove_all(transaction, &after.id).await?;
     }
+    let is_revoked = after.revoked_ms != before.account.revoked_ms;
     let Some(writer) = writer_of(transaction, &after.id).await? else {
+        if is_revoked {
+            log_access(transaction, after, None);
+        }
         return write_row(transaction, after, before.stamps.as_ref(), before.version + 1).await;
     };
     let mut stamps = read_stamps(transaction, before).await?;
@@ -316,8 +321,9 @@ pub(super) async fn write_change(
     if after.password_hash != before.account.password_hash {
         stamps.change_credential(kind, writer);
     }
-    if after.revoked_ms != before.account.revoked_ms {
+    if is_revoked {
         stamps.revoke(writer);
+        log_access(transaction, after, Some(&stamps));
     }
     if after.profile != before.account.profile {
         stamps.change_profile(writer);
@@ -346,6 +352,7 @@ pub(super) async fn replicate_block(
     };
     let mut stamps = read_stamps(transaction, &stored).await?;
     stamps.block(block.until_ms, writer);
+    log_access(transaction, &stored.account, Some(&stamps));
     write_row(transaction, &stored.account, Some(&stamps), stored.version + 1).await?;
     let until_ms = stamps.blocked_until_ms(&stored.account.password_hash);
     block::write(transaction, &block.account, until_ms, now_ms).await?;
@@ -501,6 +508,9 @@ async fn write_merged(
             account.revoke_access(now_ms);
             push::remove_all(transaction, id).await?;
         }
+        if after.revokes(before) || after.blocked_until_ms() != before.blocked_until_ms() {
+            log_access(transaction, &account, Some(&after.stamps));
+        }
     }
     let version = stored.as_ref().map_or(1, |stored| stored.version + 1);
     write_row(transaction, &account, Some(&after.stamps), version).await?;
@@ -520,6 +530,7 @@ async fn write_merged(
         let (list, version) = device::list(transaction, id).await?;
         push::remove(transaction, id, &after.devices.released_since(&list)).await?;
         device::write(transaction, id, &after.devices, version + 1).await?;
+        device::log_withdrawn(transaction, id, &list, &after.devices);
     }
     if let Some(keys) = &after.keys
         && before.is_none_or(|before| before.keys != after.keys)

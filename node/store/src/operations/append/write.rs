@@ -18,6 +18,7 @@ use crate::sql::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::state_cache::Cached;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::sql::{entity, read};
 use crate::tables::outbox::{self, Stored};
 use crate::tables::push::{self, NoticeWrites};
@@ -41,6 +42,7 @@ pub(super) struct Writes {
     pub(super) replication: EventWrites,
     pub(super) signed: SignedWrites,
     pub(super) notices: NoticeWrites,
+    pub(super) withdrawals: Vec<Withdrawal>,
     /// The new states, for the cache.
     pub(super) states: Vec<(ConversationId, Cached)>,
 }
@@ -285,6 +287,7 @@ pub(super) async fn write_appended(transaction: &mut Transaction, writes: Writes
         .written
         .report(CONVERSATION_KINDS)
         .append(writes.journal);
+    transaction.withdrawals.extend(writes.withdrawals);
     // If a row exists anyway, a concurrent writer has inserted it or a unique index has caught a duplicate.
     // The transaction is then retried.
     if !writes.first.is_empty() {

@@ -239,7 +239,7 @@ async fn detach_from_room_in(
     Ok(done)
 }
 
-pub(super) async fn replace_room(
+pub(crate) async fn replace_room(
     transaction: &mut Transaction,
     key: (Slot, RowKey),
     before: &Room,

@@ -104,6 +104,7 @@ impl Transaction {
     /// skipped.
     #[tim_macros::boxed]
     pub(crate) async fn take(&mut self, slots: &[Slot]) -> Result<(), StoreError> {
+        self.check_replayed().await?;
         if self.is_unlocked {
             let assumed = self
                 .cached_fences(slots)

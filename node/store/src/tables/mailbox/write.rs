@@ -18,6 +18,7 @@ use crate::sql::seal::place;
 use crate::sql::statement::signed;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::tables::owed::{self, Subject};
 
 const ONE_LOG: &str = "slot = ? AND mailbox = ? AND origin = ?";
@@ -147,6 +148,9 @@ async fn write_mailboxes(
     let mut changed = Vec::new();
     for (at, held) in held {
         let Some(mut after) = held.after else { continue };
+        if after.is_deleted() && held.before.as_ref().is_some_and(|before| !before.is_deleted()) {
+            transaction.withdrawals.push(Withdrawal::Mailbox(held.id));
+        }
         if !held.effects.dropped.is_empty() || after.has_garbage {
             drop_mailbox_entries(transaction, &at, &mut after, &held.effects).await?;
         }

@@ -23,6 +23,7 @@ use crate::sql::read::StoredRelations;
 use crate::sql::statement::{KeyRows, join, key_rows};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::tables::ids::MemberStateId;
 use crate::tables::owed::{self, Subject};
 use crate::tables::replica;
@@ -235,6 +236,14 @@ async fn apply_in(
             && before != after
         {
             *state = *after;
+            if let Some(newest) = newest.filter(|_| after.conceals_more_than(before)) {
+                transaction.withdrawals.push(Withdrawal::Concealed {
+                    conversation: item.id.conversation,
+                    account: item.id.account.clone(),
+                    newest_ns: newest.timestamp_ns,
+                    state: after.concealed_through(newest.head, newest.timestamp_ns).encode(),
+                });
+            }
             transaction
                 .written
                 .report(&[Kind::Activity])

@@ -24,6 +24,7 @@ use crate::sql::seal::place;
 use crate::sql::statement::{Cell, OnConflict};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 
 /// The ID that places the webhooks. The journal records a change under it, like that of an account.
 pub const BOT_WEBHOOKS_ID: &[u8] = b"bot webhooks";
@@ -46,16 +47,35 @@ trait Item: Serialize + DeserializeOwned + Clone + PartialEq + Send + Sync {
     /// Its columns are the slot, the list, the item, `sealed` and the version.
     const TABLE: &'static Table;
     const ID: fn(&Self) -> &[u8];
+
+    /// Returns what ends if the item of a list is replaced by `after`, or removed.
+    fn withdrawal(&self, list: &[u8], after: Option<&Self>) -> Option<Withdrawal>;
 }
 
 impl Item for (AccountId, BotWebhook) {
     const TABLE: &'static Table = &BOT_WEBHOOK;
     const ID: fn(&Self) -> &[u8] = |(bot, _)| bot.as_bytes();
+
+    fn withdrawal(&self, _: &[u8], after: Option<&Self>) -> Option<Withdrawal> {
+        let (bot, webhook) = self;
+        let has_ended = after.is_none_or(|(_, after)| after.secret != webhook.secret);
+        let secret = tim_core::placement::hash(webhook.secret.as_bytes());
+        has_ended.then(|| Withdrawal::BotWebhook(bot.clone(), secret))
+    }
 }
 
 impl Item for Code {
     const TABLE: &'static Table = &INVITATION_CODE;
     const ID: fn(&Self) -> &[u8] = |code| &code.hash.0;
+
+    fn withdrawal(&self, list: &[u8], after: Option<&Self>) -> Option<Withdrawal> {
+        let used = after.map(|after| after.used);
+        (used != Some(self.used)).then(|| Withdrawal::Code {
+            list: list.to_vec(),
+            hash: self.hash,
+            used,
+        })
+    }
 }
 
 /// Each row's version, and its item with a rank that keeps the order. `None` is a deletion in a range that
@@ -113,6 +133,11 @@ pub async fn change_items<T: Item>(
             let after = change(before.clone());
             if after != before {
                 transaction.written.report(&[]).invalidate(Kind::Account, id);
+                let kept = BTreeMap::from_iter(after.iter().map(|item| (T::ID(item), item)));
+                for item in &before {
+                    let withdrawal = item.withdrawal(id, kept.get(T::ID(item)).copied());
+                    transaction.withdrawals.extend(withdrawal);
+                }
             }
             write_items(transaction, id, rows, &after).await?;
             if !packed.is_empty() {

@@ -75,6 +75,8 @@ async fn restore(
         flags.extend(is_repeated.then(|| IF_EMPTY.to_owned()));
         let skipped = arguments.skip_damaged.iter();
         flags.extend(skipped.map(|parts| format!("--skip-damaged={parts}")));
+        let volumes = original_volumes(arguments).into_iter();
+        flags.extend(volumes.map(|volume| format!("--withdrawals-from={}", volume.display())));
         install(&directory, &keys)?;
         loaded.check_keys(&directory).map_err(source_failure)?;
         let cluster = loaded.cluster.clone();
@@ -108,6 +110,15 @@ fn add_databases(folder: &ClusterDirectory, cluster: &TimCluster, failure: &Fail
         return Ok(false);
     };
     managed::add_for_restore(folder, cluster, further).map_err(|error| Failure::unexpected(&error))
+}
+
+/// Returns the volumes of the cluster that was backed up, if it is on this machine.
+fn original_volumes(arguments: &RestoreArguments) -> Vec<PathBuf> {
+    let beside_key = arguments.storage_key_file.ancestors().nth(2);
+    let original = arguments.withdrawals_from.as_deref().or(beside_key);
+    let nodes = original.and_then(|original| std::fs::read_dir(original.join("nodes")).ok());
+    let nodes = nodes.into_iter().flatten().flatten();
+    nodes.map(|node| node.path().join("volume")).collect()
 }
 
 /// Prints the result. The manifest is null if an earlier attempt had completed the restore.

@@ -1,0 +1,204 @@
+//! The node's copy of the withdrawal log, which lets withdrawals of access and erasures outlive a rewind; see
+//! `docs/design/withdrawal-log.md`.
+
+pub(crate) mod bucket;
+pub(crate) mod import;
+pub(crate) mod peers;
+pub(crate) mod replay;
+mod segments;
+
+use crate::layers::Layers;
+use segments::Segments;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tim_catalogue::{Report, storage};
+use tim_config::NodeConfig;
+use tim_core::id::Slot;
+use tim_core::withdrawal::{Mark, StreamId};
+use tim_node_runtime::clock;
+use tim_node_runtime::health::{Component, Effect};
+use tim_store::Store;
+use tim_store::withdrawals::{self, Committed, Item};
+use tokio::sync::{Mutex, mpsc, watch};
+
+/// The most commits that wait for the log. Further ones wait for room.
+const QUEUED_MAX: usize = 4_096;
+/// The most commits that share one write.
+const BATCH_MAX: usize = 256;
+/// The largest size of a copy. The oldest segments are deleted beyond it.
+const BYTES_MAX: u64 = 128 << 20;
+/// How long a record is kept: 90 days.
+const AGE_MAX_MS: i64 = 90 * 86_400_000;
+/// How often the log is trimmed, and encrypted with a new storage key.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a stopping node tries to copy its last records.
+const CLOSE_LIMIT: Duration = Duration::from_secs(3);
+
+pub(crate) struct Log {
+    stream: StreamId,
+    /// Only blocking threads lock it.
+    segments: Arc<parking_lot::Mutex<Segments>>,
+    committed: Mutex<mpsc::Receiver<Committed>>,
+    contacts: peers::Contacts,
+    bucket: bucket::State,
+    /// Whether the node knows its map and its data centre, which a replay needs.
+    may_replay: watch::Sender<bool>,
+}
+
+/// Returns the directory of a cluster's log on a volume.
+fn directory(volume: &Path, store: &Store, cluster: &str) -> PathBuf {
+    volume
+        .join("withdrawals")
+        .join(withdrawals::log_name(store, cluster))
+}
+
+impl Log {
+    /// Reads the log on the node's volume, and makes the store send its withdrawals there.
+    pub(crate) async fn open(config: &NodeConfig, store: &Store) -> io::Result<Self> {
+        let path = directory(&config.node.data_directory, store, &config.node.cluster_id);
+        let keys = store.clone();
+        let segments = tokio::task::spawn_blocking(move || Segments::open(keys, path)).await??;
+        let (sender, committed) = mpsc::channel(QUEUED_MAX);
+        withdrawals::attach(store, sender);
+        Ok(Self {
+            stream: segments.stream,
+            segments: Arc::new(parking_lot::Mutex::new(segments)),
+            committed: Mutex::new(committed),
+            contacts: peers::Contacts::default(),
+            bucket: bucket::State::default(),
+            may_replay: watch::Sender::new(false),
+        })
+    }
+
+    /// Runs file operations on a blocking thread.
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Segments) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Report> {
+        let segments = Arc::clone(&self.segments);
+        let done = tokio::task::spawn_blocking(move || work(&mut segments.lock())).await;
+        let done = done.unwrap_or_else(|error| Err(error.into()));
+        done.map_err(|error| {
+            let observed = format!("the withdrawal log in node.data_directory: {error}");
+            Report::new(&storage::WITHDRAWAL_LOG_UNWRITABLE, observed)
+        })
+    }
+}
+
+/// Writes records to the volume, and then to the peers.
+#[tim_macros::boxed]
+async fn append(node: &Layers, items: Vec<Item>) {
+    let written = node.withdrawals.with(|segments| segments.append(items)).await;
+    let error = written.as_ref().err().cloned();
+    node.health.observe(Component::WithdrawalLog, Effect::Told, error);
+    if let Ok(pieces) = written {
+        peers::push(node, pieces).await;
+    }
+}
+
+async fn append_commits(node: &Layers, commits: Vec<Committed>) {
+    let mut waiters = Vec::new();
+    let mut items = Vec::new();
+    for commit in commits {
+        waiters.push(commit.waiter);
+        items.extend(commit.withdrawals.into_iter().map(Item::Withdrawal));
+    }
+    append(node, items).await;
+    drop(waiters);
+}
+
+/// Logs the withdrawals that this node commits, and keeps the log within its bounds. Never returns.
+#[tim_macros::boxed]
+pub(crate) async fn write(node: &Layers) {
+    let mut committed = node.withdrawals.committed.lock().await;
+    let logging = async {
+        loop {
+            let mut commits = Vec::new();
+            if committed.recv_many(&mut commits, BATCH_MAX).await == 0 {
+                std::future::pending::<()>().await;
+            }
+            append_commits(node, commits).await;
+        }
+    };
+    let keeping = async {
+        loop {
+            tokio::time::sleep(UPKEEP_INTERVAL).await;
+            if let Err(report) = upkeep(node).await {
+                node.health.raise(Component::WithdrawalLog, Effect::Told, report);
+            }
+        }
+    };
+    tokio::select! {
+        () = logging => {}
+        () = keeping => {}
+    }
+}
+
+#[tim_macros::boxed]
+async fn upkeep(node: &Layers) -> Result<(), Report> {
+    let log = &node.withdrawals;
+    let oldest_ms = clock::wall_ms() - AGE_MAX_MS;
+    let check = move |segments: &mut Segments| {
+        segments.reencrypt()?;
+        let is_due = segments.coverage.trimming(BYTES_MAX, oldest_ms).is_some();
+        Ok((is_due, segments.needs_mark()))
+    };
+    let (is_due, needs_mark) = log.with(check).await?;
+    let mut mark = None;
+    if is_due {
+        // A wrong clock must not empty the log.
+        let (database, _) = node.databases.place_slot(Slot(0));
+        let now_ms = node.databases.expiry_ms(&database).await.unwrap_or(0);
+        let oldest_ms = oldest_ms.min(now_ms - AGE_MAX_MS);
+        mark = log
+            .with(move |segments| Ok(segments.coverage.trimming(BYTES_MAX, oldest_ms)))
+            .await?;
+    }
+    if needs_mark || mark.is_some() {
+        append(node, Vec::from_iter(mark.map(Item::Mark))).await;
+    }
+    Ok(())
+}
+
+/// Records that this node has logged its last withdrawal, and copies that to the peers and the backups. Call
+/// it once the node commits no more.
+#[tim_macros::boxed]
+pub(crate) async fn close(node: &Layers) {
+    let closing = async {
+        let log = &node.withdrawals;
+        let mut committed = log.committed.lock().await;
+        let commits = Vec::from_iter(std::iter::from_fn(|| committed.try_recv().ok()));
+        append_commits(node, commits).await;
+        let pieces = log.with(Segments::end).await?;
+        let (_, copied) = tokio::join!(peers::push(node, pieces), bucket::exchange(node));
+        copied
+    };
+    if !matches!(tokio::time::timeout(CLOSE_LIMIT, closing).await, Ok(Ok(()))) {
+        tracing::debug!("the end of the withdrawal log has not reached all of its copies");
+    }
+}
+
+/// Records that other nodes' streams have ended.
+async fn end_streams(node: &Layers, streams: Vec<StreamId>, is_whole: bool) {
+    let marks = move |segments: &mut Segments| {
+        let coverage = &segments.coverage;
+        let open = streams.iter().filter_map(|stream| coverage.latest(*stream));
+        let end = |segment| {
+            let length = coverage.length(segment);
+            Item::Mark(Mark::End {
+                segment,
+                length,
+                is_whole,
+            })
+        };
+        Ok(Vec::from_iter(
+            open.filter(|id| !coverage.has_ended(*id)).map(end),
+        ))
+    };
+    let items = node.withdrawals.with(marks).await.unwrap_or_default();
+    if !items.is_empty() {
+        append(node, items).await;
+    }
+}

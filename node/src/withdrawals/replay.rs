@@ -1,0 +1,295 @@
+//! Replays the withdrawal log into the databases that went back in time, and then opens them.
+//!
+//! Every node that sees a closed database replays. No record undoes a later change, so they need no
+//! coordination, and the first to finish opens the database.
+
+use super::peers::{self, Pulled};
+use super::{bucket, end_streams};
+use crate::layers::Layers;
+use futures::future::try_join_all;
+use std::time::Duration;
+use tim_catalogue::{Report, storage};
+use tim_core::id::{AccountId, DatabaseName, Epoch};
+use tim_core::rewind::{Ledger, Record};
+use tim_core::withdrawal::Gap;
+use tim_node_runtime::health::{Component, Effect};
+use tim_node_service::accounts::deletion::repeat_erasure;
+use tim_store::withdrawals::{self, Item, Withdrawal};
+use tim_store::{Database, Fence, FenceState, Listed, ListedConversation};
+use tokio::time::{Instant, timeout};
+
+/// Allows for differences between the nodes' clocks.
+const CLOCK_MARGIN_MS: i64 = 600_000;
+/// The slots that are replayed concurrently.
+const LANES: usize = 4;
+/// How long the other nodes get to start, or to be marked as failed, before an absent one is reported.
+const ABSENCE_GRACE: Duration = Duration::from_secs(5);
+/// The pause between attempts during that time, and afterwards.
+const FAST_RETRY: Duration = Duration::from_millis(100);
+const SLOW_RETRY: Duration = Duration::from_secs(1);
+/// How often an incomplete log is looked for beside the backups, and for how long.
+const BUCKET_INTERVAL: Duration = Duration::from_secs(30);
+const BUCKET_LIMIT: Duration = Duration::from_secs(10);
+/// How long a starting node waits for a replay before it serves the other databases.
+const START_LIMIT: Duration = Duration::from_secs(10);
+
+/// A withdrawal to repeat.
+struct Logged {
+    withdrawal: Withdrawal,
+    at_ms: i64,
+    /// The epoch of its range.
+    epoch: Epoch,
+}
+
+/// Lets the replay begin, and waits until it has ended or needs an administrator.
+#[tim_macros::boxed]
+pub(crate) async fn at_start(node: &Layers) {
+    withdrawals::close_rewound(node.databases.store());
+    node.withdrawals.may_replay.send_replace(true);
+    let ledger = node.databases.store().rewind_ledger();
+    let is_reported = || {
+        let reports = node.health.reports();
+        reports
+            .iter()
+            .any(|(.., report)| *report.cause() == storage::WITHDRAWALS_INCOMPLETE)
+    };
+    let began = Instant::now();
+    while !pending(&ledger).is_empty() && !is_reported() && began.elapsed() < START_LIMIT {
+        tokio::time::sleep(FAST_RETRY / 4).await;
+    }
+}
+
+fn pending(ledger: &tokio::sync::watch::Receiver<Ledger>) -> Vec<Record> {
+    ledger.borrow().awaiting_replay().cloned().collect()
+}
+
+/// Never returns.
+#[tim_macros::boxed]
+pub(crate) async fn follow(node: &Layers) {
+    let mut may_replay = node.withdrawals.may_replay.subscribe();
+    _ = may_replay.wait_for(|may| *may).await.is_ok();
+    let mut ledger = node.databases.store().rewind_ledger();
+    let mut began = None;
+    let mut bucket_due = Instant::now();
+    loop {
+        ledger.mark_unchanged();
+        let records = pending(&ledger);
+        if records.is_empty() {
+            node.health.clear(&Component::Replay);
+            began = None;
+            bucket_due = Instant::now();
+            if ledger.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+            continue;
+        }
+        let is_early = began.get_or_insert_with(Instant::now).elapsed() < ABSENCE_GRACE;
+        let pulled = peers::pull_all(node).await;
+        let mut problem = None;
+        for record in &records {
+            let result = attempt(node, record, &pulled, (is_early, &mut bucket_due)).await;
+            problem = problem.or(result.err());
+        }
+        if let Some(report) = problem {
+            let is_held = *report.cause() == storage::WITHDRAWALS_INCOMPLETE;
+            if is_held || !is_early {
+                node.health.raise(Component::Replay, Effect::Told, report);
+            }
+            _ = timeout(if is_early { FAST_RETRY } else { SLOW_RETRY }, ledger.changed()).await;
+        }
+    }
+}
+
+async fn gap(node: &Layers, record: &Record, pulled: &Pulled) -> Result<Option<Gap>, Report> {
+    let since_ms = record.rewind.intact_ms;
+    let live = pulled.live.clone();
+    node.withdrawals
+        .with(move |segments| Ok(segments.coverage.gap(since_ms, &live)))
+        .await
+}
+
+fn incomplete(record: &Record, gap: Option<Gap>) -> Report {
+    let after = |at_ms: i64| at_ms.saturating_sub(record.rewind.intact_ms).max(0) / 1_000;
+    let reason = match gap {
+        None => "a node of an earlier release is running, which logs no withdrawals".to_owned(),
+        Some(Gap::BeginsAt(_)) if record.rewind.intact_ms <= 0 => "the age of its data is unknown".to_owned(),
+        Some(Gap::BeginsAt(at_ms)) => {
+            format!("the withdrawal log lacks the {} s after that", after(at_ms) + 1)
+        }
+        Some(Gap::Damaged(_)) => "a part of the withdrawal log is missing or damaged".to_owned(),
+        Some(Gap::Open(at_ms)) => format!(
+            "a node that wrote the withdrawal log is absent and did not stop cleanly; its records cover {} s after that",
+            after(at_ms)
+        ),
+    };
+    let observed = format!(
+        "database {} went back in time and admits no client: {reason}",
+        record.database
+    );
+    Report::new(&storage::WITHDRAWALS_INCOMPLETE, observed)
+}
+
+/// Replays the log for one rewind, if it is complete or an administrator has accepted that it is not.
+#[tim_macros::boxed]
+async fn attempt(
+    node: &Layers,
+    record: &Record,
+    pulled: &Pulled,
+    (is_early, bucket_due): (bool, &mut Instant),
+) -> Result<(), Report> {
+    let mut found = gap(node, record, pulled).await?;
+    if found.is_some() && *bucket_due <= Instant::now() {
+        _ = timeout(BUCKET_LIMIT, bucket::exchange(node)).await;
+        *bucket_due = Instant::now() + BUCKET_INTERVAL;
+        found = gap(node, record, pulled).await?;
+    }
+    let is_complete = found.is_none() && !pulled.has_older_node;
+    if !is_complete && !record.is_acknowledged {
+        let may_heal = is_early && matches!(found, Some(Gap::Open(_) | Gap::Damaged(_)));
+        return Err(if may_heal {
+            Report::new(
+                &storage::REPLAY_PENDING,
+                "waiting for the other nodes' withdrawal logs",
+            )
+        } else {
+            incomplete(record, found)
+        });
+    }
+    let mut count = 0;
+    let mut names = vec![record.database.clone()];
+    names.extend(record.stand_ins.keys().cloned());
+    for name in &names {
+        count += replay_into(node, name, record.rewind.intact_ms).await?;
+    }
+    if !is_complete {
+        let heads = node
+            .withdrawals
+            .with(|segments| Ok(segments.coverage.heads()))
+            .await?;
+        let streams = heads.iter().map(|id| id.stream);
+        let absent = Vec::from_iter(streams.filter(|stream| !pulled.live.contains(stream)));
+        end_streams(node, absent, false).await;
+    }
+    // The probes write it to the databases.
+    node.databases
+        .store()
+        .adopt_ledger(&Ledger::from_iter([record.after_replay()]));
+    node.databases.probe_now();
+    tracing::info!(database = %record.database, withdrawals = count, is_complete, "the withdrawal log has been replayed");
+    Ok(())
+}
+
+/// Returns the number of records that concern the database's ranges.
+#[tim_macros::boxed]
+async fn replay_into(node: &Layers, name: &DatabaseName, intact_ms: i64) -> Result<usize, Report> {
+    let databases = &node.databases;
+    if !databases.declared().contains(name) && databases.map().ranges_of(name).next().is_none() {
+        return Ok(0);
+    }
+    let database = databases
+        .store()
+        .database(name)
+        .ok()
+        .filter(|_| databases.is_open(name));
+    let database = database.ok_or_else(|| {
+        Report::new(
+            &storage::REPLAY_PENDING,
+            format!("database {name} is not available"),
+        )
+    })?;
+    let mut fences = database.fences().await.map_err(|error| error.report())?;
+    fences.retain(|fence| matches!(fence.state, FenceState::Open | FenceState::Closing(_)));
+    let logged = read(node, fences, intact_ms.saturating_sub(CLOCK_MARGIN_MS)).await?;
+    let mut lanes = Vec::new();
+    for lane in 0..LANES {
+        let records = logged
+            .iter()
+            .filter(|one| one.withdrawal.slot().0 as usize % LANES == lane);
+        lanes.push(replay_lane(node, &database, records.collect(), intact_ms));
+    }
+    withdrawals::replaying(try_join_all(lanes)).await?;
+    Ok(logged.len())
+}
+
+/// Returns the withdrawals in some ranges since a time, the oldest first.
+async fn read(node: &Layers, fences: Vec<Fence>, since_ms: i64) -> Result<Vec<Logged>, Report> {
+    let reading = node.withdrawals.with(move |segments| {
+        let mut logged = Vec::new();
+        for (id, (_, newest_ms)) in segments.coverage.segments() {
+            if *newest_ms < since_ms {
+                continue;
+            }
+            for frame in segments.frames(*id)? {
+                let Item::Withdrawal(withdrawal) = frame.item else {
+                    continue;
+                };
+                let slot = withdrawal.slot();
+                let fence = fences.iter().find(|fence| (fence.from..fence.to).contains(&slot));
+                logged.extend(fence.filter(|_| frame.at_ms >= since_ms).map(|fence| Logged {
+                    withdrawal,
+                    at_ms: frame.at_ms,
+                    epoch: fence.epoch,
+                }));
+            }
+        }
+        // A conversation's timestamps rise even if its next home has a slower clock.
+        logged.sort_by_key(|one| match &one.withdrawal {
+            Withdrawal::Conversation(record) => record.timestamp_ns,
+            _ => one.at_ms.saturating_mul(1_000_000),
+        });
+        Ok(logged)
+    });
+    reading.await
+}
+
+#[tim_macros::boxed]
+async fn replay_lane(
+    node: &Layers,
+    database: &Database,
+    records: Vec<&Logged>,
+    intact_ms: i64,
+) -> Result<(), Report> {
+    for logged in records {
+        match repeat(node, database, logged, logged.at_ms > intact_ms).await {
+            // A damaged row gives no access, and must not keep the database closed.
+            Err(report) if *report.cause() == storage::DAMAGED_ROW => {
+                tracing::warn!(
+                    code = report.cause().code,
+                    "a withdrawal cannot be replayed: {}",
+                    report.observed()
+                );
+            }
+            result => result?,
+        }
+    }
+    Ok(())
+}
+
+async fn repeat(node: &Layers, database: &Database, logged: &Logged, is_missing: bool) -> Result<(), Report> {
+    let withdrawal = &logged.withdrawal;
+    if let Withdrawal::Traces(deleted, conversation, listed) = withdrawal {
+        let accounts = &node.service.accounts;
+        return repeat_erasure(accounts, deleted, (conversation, listed.as_ref()), is_missing).await;
+    }
+    let mailboxes = node.service.mailboxes.context();
+    let repeated = withdrawals::replay(database, logged.epoch, withdrawal, is_missing, &mailboxes).await;
+    repeated.map_err(|error| error.report())?;
+    // The block of an account that had no conversation with its blocker must be listed, to be lifted.
+    if let Withdrawal::Conversation(record) = withdrawal
+        && let Some([one, other]) = record.blocked_between().filter(|_| is_missing)
+    {
+        let entry = |account: &AccountId, peer: &AccountId| {
+            let listed = ListedConversation {
+                conversation: record.conversation,
+                what: Listed::Direct(peer.clone()),
+            };
+            (account.clone(), listed)
+        };
+        // The lists' databases may be down, and the block holds without them.
+        _ = node
+            .databases
+            .list_all(&[entry(one, other), entry(other, one)])
+            .await;
+    }
+    Ok(())
+}

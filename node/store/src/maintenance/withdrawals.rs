@@ -1,0 +1,33 @@
+//! The store's side of the withdrawal log: its encrypted frames, and the replay of a record.
+
+mod conversation;
+mod frame;
+mod replay;
+
+use tokio::sync::mpsc;
+
+use crate::sql::store::Store;
+
+pub use crate::sql::withdrawal::{AccountAccess, Committed, Deleted, Withdrawal, replaying};
+pub use frame::{Frame, Item, decode, encode, key_generation, log_name, reencrypt};
+pub use replay::replay;
+
+/// Sends the withdrawals of all later commits to `log`. Only the first call has an effect.
+pub fn attach(store: &Store, log: mpsc::Sender<Committed>) {
+    let _ = store.shared.withdrawal_log.set(log);
+}
+
+/// From now on, closes each rewound database until its replay. Call it before the first client, but after the
+/// migrations that a replay needs.
+pub fn close_rewound(store: &Store) {
+    store
+        .shared
+        .closes_rewound
+        .store(true, std::sync::atomic::Ordering::SeqCst);
+}
+
+/// Logs a withdrawal that has taken several transactions.
+#[tim_macros::boxed]
+pub async fn log(store: &Store, withdrawal: Withdrawal) {
+    store.shared.log_withdrawals(vec![withdrawal]).await;
+}

@@ -1,0 +1,158 @@
+//! Repeats the withdrawals and erasures of one commit in a conversation. It adds no entry, because clients
+//! have received the lost one.
+
+use tim_core::conversation::{Annotations, ConversationState, EntryKind, RoomMember};
+use tim_core::id::{ConversationId, MessageKey, Seq};
+use tim_core::withdrawal::ConversationWithdrawal;
+
+use crate::operations::erase::replace_room;
+use crate::sql::admit::ConversationKey;
+use crate::sql::error::StoreError;
+use crate::sql::log::{self, Replacement};
+use crate::sql::schema::ROOM_RELATIONS;
+use crate::sql::statement::KeyRows;
+use crate::sql::transaction::Transaction;
+use crate::tables::annotation::{self, AnnotationRow};
+use crate::tables::{conversation, room};
+
+#[tim_macros::boxed]
+pub(super) async fn repeat(
+    transaction: &mut Transaction,
+    record: &ConversationWithdrawal,
+) -> Result<(), StoreError> {
+    let id = &record.conversation;
+    let stored = conversation::lock(transaction, id).await?;
+    let is_new = stored.is_none();
+    let (state, is_room) = stored.unwrap_or_default();
+    let is_lost = state.last_timestamp_ns < record.timestamp_ns;
+    let mut is_changed = false;
+    // A message's key tells it from a later one with its number, so an erasure needs no other check.
+    let edited: &[(Seq, MessageKey)] = if is_lost { &record.edited } else { &[] };
+    for (seq, key) in [&record.erased[..], edited].concat() {
+        is_changed |= erase_message(transaction, id, &state, seq, key).await?;
+    }
+    let mut relations = state.relations;
+    if is_lost && is_room {
+        is_changed |= repeat_in_room(transaction, record, &state).await?;
+    } else if is_lost {
+        relations = record.repeated_relations(relations);
+    }
+    if !is_changed && relations == state.relations {
+        return Ok(());
+    }
+    let stored = if is_room {
+        ROOM_RELATIONS
+    } else {
+        i16::from(relations.to_byte())
+    };
+    let row = conversation::row(transaction, id, &state, stored);
+    if is_new {
+        transaction.insert_new(vec![row]).await
+    } else {
+        transaction.upsert(vec![row]).await
+    }
+}
+
+/// Erases a message with its edits and reactions. Returns whether it was there.
+#[tim_macros::boxed]
+async fn erase_message(
+    transaction: &mut Transaction,
+    id: &ConversationId,
+    state: &ConversationState,
+    seq: Seq,
+    message: MessageKey,
+) -> Result<bool, StoreError> {
+    let key = transaction.database.key_of(id);
+    let version = state.version.next().0.cast_signed();
+    let mut pending = vec![seq];
+    let mut tombstones = Vec::new();
+    while let Some(next) = pending.pop() {
+        let found = log::annotated_at(transaction, &[(key, next)])
+            .await?
+            .pop()
+            .flatten();
+        let Some((sized, form, annotations)) = found else {
+            continue;
+        };
+        let Some(stored) = transaction.stored_entry(id, sized).await? else {
+            continue;
+        };
+        let (known, entry) = transaction.database.known_entry(&key.1, stored)?;
+        if entry.kind == EntryKind::Tombstone || (next == seq && entry.key != message) {
+            continue;
+        }
+        let content = (&entry.erased(), known.content_hash);
+        tombstones.push(Replacement::new(
+            &transaction.database,
+            key,
+            form,
+            content,
+            version,
+        )?);
+        if let Some((sealed, version)) = annotations {
+            pending.extend(annotation::decrypt(&transaction.database, &key.1, next, sealed)?.places());
+            let emptied = AnnotationRow {
+                slot: key.0,
+                conversation: key.1,
+                seq: next,
+                annotations: Annotations::default(),
+                version,
+            };
+            annotation::write(transaction, vec![emptied]).await?;
+        }
+    }
+    if tombstones.is_empty() {
+        return Ok(false);
+    }
+    log::replace(transaction, tombstones).await.map(|()| true)
+}
+
+fn key_rows((slot, conversation): ConversationKey, account: Option<[u8; 16]>) -> KeyRows {
+    let mut keys = KeyRows::new();
+    keys.row()
+        .number(0)
+        .number(i64::from(slot.0))
+        .bytes(&conversation);
+    if let Some(account) = account {
+        keys.bytes(&account);
+    }
+    keys
+}
+
+/// Returns whether anything has changed.
+#[tim_macros::boxed]
+async fn repeat_in_room(
+    transaction: &mut Transaction,
+    record: &ConversationWithdrawal,
+    state: &ConversationState,
+) -> Result<bool, StoreError> {
+    let key = transaction.database.key_of(&record.conversation);
+    let version = state.version.next().0.cast_signed();
+    let found = room::find_by(transaction, key_rows(key, None), |_| key.1)
+        .await?
+        .pop();
+    let Some((_, before)) = found else {
+        return Ok(false);
+    };
+    let mut after = before.clone();
+    let mut is_changed = false;
+    for member in &record.members {
+        let keys = key_rows(key, Some(transaction.database.keys().account(&member.account)));
+        let stored = room::members_by(transaction, keys, |_| key.1).await?.pop();
+        let stored = stored.map_or_else(|| RoomMember::non_member(member.account.clone()), |(_, row)| row);
+        let mut row = stored.clone();
+        member.repeat(&mut row, &mut after, state.head);
+        if row != stored {
+            is_changed = true;
+            let changed = room::member_row(&transaction.database, key.0, &key.1, &row, version)?;
+            transaction.upsert(vec![changed]).await?;
+        }
+    }
+    if let Some(access) = &record.room {
+        access.repeat(&mut after);
+    }
+    if after != before {
+        replace_room(transaction, key, &before, &after, version).await?;
+    }
+    Ok(is_changed || after != before)
+}
