@@ -63,9 +63,9 @@ pub const ANNOTATION_PROMOTE: &str = "timcluster.io/promote";
 pub const ANNOTATION_REPLACE: &str = "timcluster.io/replace";
 /// Set by `tim rotate` or the user: the operator appends storage keys until there are this many.
 pub const ANNOTATION_STORAGE_KEY: &str = "timcluster.io/storage-key-generation";
-/// On the storage key's Secret, followed by a TimCluster's name: the ID of the cluster, which has held data.
-/// An administrator removes it to start with empty databases.
-pub const ANNOTATION_HELD_DATA: &str = "held-data.timcluster.io/";
+/// On the storage key's Secret, or on the CA's if that key is provided: the ID of the cluster, which has held
+/// data. An administrator removes it to start with empty databases.
+pub const ANNOTATION_HELD_DATA: &str = "timcluster.io/held-data";
 /// Set by `tim recover`: [`RECOVER`] or [`RECOVER_FORCE`]. The operator forwards it to a node once and
 /// removes it.
 pub const ANNOTATION_RECOVER: &str = "timcluster.io/recover";

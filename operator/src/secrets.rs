@@ -85,15 +85,14 @@ impl ClusterSecrets {
             }
         }
         let mut provided_key_problem = None;
-        let is_recorded = |secret: &Secret| held_data::is_recorded(cluster, &secret.metadata);
-        let mut has_held_data = found.get(&SecretKind::Storage).map(is_recorded);
+        let has_held_data = found
+            .get(&held_data::secret(cluster))
+            .map(|secret| held_data::is_recorded(cluster, &secret.metadata));
         if let Some(reference) = &cluster.spec.storage_key_secret_ref {
-            // Without an entry in `found`, no action can change, own or delete a storage key.
+            // Without an entry in `found`, no action can write, own or delete a storage key.
             found.remove(&SecretKind::Storage);
             foreign.remove(&SecretKind::Storage);
-            let secret = read_secret(&api, reference).await?;
-            has_held_data = secret.as_ref().map(is_recorded);
-            let read = key_of(reference, secret.as_ref());
+            let read = read_key(&api, reference).await?;
             provided_key_problem = read.as_ref().err().cloned();
             storage_key = read.ok();
         }
@@ -294,14 +293,14 @@ impl ClusterSecrets {
             .map_err(Failure::api(format!("write Secret {name}")))
     }
 
-    /// Annotates the storage key's Secret, and changes nothing else of it.
+    /// Annotates the Secret of [`held_data::secret`], and changes nothing else of it.
     pub(crate) async fn record_held_data(
         &self,
         context: &Context,
         cluster: &TimCluster,
     ) -> Result<(), Failure> {
-        let name = provided_key::location(cluster).name;
-        let annotations = BTreeMap::from([held_data::annotation(cluster)]);
+        let name = names::secret(&self.cluster, held_data::secret(cluster));
+        let annotations = BTreeMap::from([(labels::ANNOTATION_HELD_DATA, &self.cluster_id)]);
         let patch = serde_json::json!({"metadata": {"annotations": annotations}});
         context.api_writes.add(1, &[]);
         let api = self.api(context);
@@ -471,16 +470,9 @@ async fn read_key(
     api: &Api<Secret>,
     reference: &StorageKeySecret,
 ) -> Result<Result<Zeroizing<Vec<u8>>, Report>, Failure> {
-    Ok(key_of(reference, read_secret(api, reference).await?.as_ref()))
-}
-
-async fn read_secret(api: &Api<Secret>, reference: &StorageKeySecret) -> Result<Option<Secret>, Failure> {
     let secret = api.get_opt(&reference.name).await;
-    secret.map_err(Failure::api(format!("read Secret {}", reference.name)))
-}
-
-fn key_of(reference: &StorageKeySecret, secret: Option<&Secret>) -> Result<Zeroizing<Vec<u8>>, Report> {
-    provided_key::read(reference, secret).map(|key| Zeroizing::new(key.to_vec()))
+    let secret = secret.map_err(Failure::api(format!("read Secret {}", reference.name)))?;
+    Ok(provided_key::read(reference, secret.as_ref()).map(|key| Zeroizing::new(key.to_vec())))
 }
 
 /// Reads the Secret of `spec.dataCenter.secretRef`.

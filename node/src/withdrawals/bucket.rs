@@ -40,7 +40,7 @@ pub(crate) async fn follow(node: &Layers) {
             .await
             .unwrap_or_default();
         own.retain(|object| object.id.stream == log.stream);
-        let state = Some((config, own));
+        let state = Some((config, own, node.databases.delivers_outbound()));
         if state == copied && Instant::now() < due {
             continue;
         }
@@ -81,6 +81,11 @@ pub(super) async fn exchange(node: &Layers) -> Result<(), Report> {
     }
     let listed = Vec::from_iter(newest.values().rev().copied());
     download(node, &copy, listed).await?;
+    if !node.databases.delivers_outbound() {
+        // A copy may share this place with its original, whose next restore must not replay the copy's
+        // deletions.
+        return Ok(());
+    }
     for object in log.with(|segments| Ok(segments.objects())).await? {
         if newest.get(&object.id).is_none_or(|stored| *stored < object) {
             let mut frames = log

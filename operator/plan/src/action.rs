@@ -18,7 +18,7 @@ pub enum Action {
         /// The number of keys afterwards.
         generation: u32,
     },
-    /// Annotate the storage key's Secret; see [`crate::held_data`].
+    /// Record that the cluster has held data; see [`crate::held_data`].
     RecordHeldData,
     /// Create a new CA. The old certificate stays in the bundle for the leaf certificates that it signed.
     RenewAuthority,

@@ -7,21 +7,26 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use tim_crds::{TimCluster, labels::ANNOTATION_HELD_DATA};
 
 use crate::{
-    action::Action,
+    action::{Action, SecretKind},
     observed::{Observed, ReportedState},
 };
 
-/// Returns the annotation's key and value. Several clusters may share the Secret, and a copy of it in another
-/// namespace says nothing about the cluster there.
-pub fn annotation(cluster: &TimCluster) -> (String, String) {
-    let name = cluster.metadata.name.as_deref().unwrap_or_default();
-    (format!("{ANNOTATION_HELD_DATA}{name}"), cluster.cluster_id())
+/// Returns the Secret that has the record. The operator never writes a provided storage key, and the CA stays
+/// as long as a generated one would.
+pub fn secret(cluster: &TimCluster) -> SecretKind {
+    match cluster.spec.storage_key_secret_ref {
+        Some(_) => SecretKind::Authority,
+        None => SecretKind::Storage,
+    }
 }
 
-/// Returns whether the storage key's Secret has the record.
+/// Returns whether that Secret has the record. A copy of it says nothing about a cluster with another ID.
 pub fn is_recorded(cluster: &TimCluster, secret: &ObjectMeta) -> bool {
-    let (key, value) = annotation(cluster);
-    secret.annotations.as_ref().and_then(|all| all.get(&key)) == Some(&value)
+    let recorded = secret
+        .annotations
+        .as_ref()
+        .and_then(|all| all.get(ANNOTATION_HELD_DATA));
+    recorded == Some(&cluster.cluster_id())
 }
 
 /// Writes the record while a node serves. So once an administrator has removed it from a cluster without

@@ -190,8 +190,7 @@ pub struct Secrets {
     pub provided_key_problem: Option<Report>,
     /// The storage key ring, if it exists and is well-formed.
     pub storage_keys: Option<KeyRing>,
-    /// Whether the storage key's Secret has the [record](crate::held_data). `None` if there is no such
-    /// Secret, as in a local cluster.
+    /// Whether the [record](crate::held_data) exists. `None` without its Secret, as in a local cluster.
     pub has_held_data: Option<bool>,
     /// The ID that the federation key yields, if that exists and is well-formed.
     pub federation_id: Option<String>,

@@ -26,7 +26,7 @@ pub(crate) async fn databases(context: &Context, cluster: &TimCluster) -> Result
     let current = secret(context, cluster, &names::databases_secret(&cluster.name_any())).await?;
     let current = current.filter(|secret| Ownership::of(&secret.metadata, cluster).is_ours());
     Ok(DatabaseSecrets {
-        // The snapshot takes this from the storage key's Secret.
+        // The snapshot takes this from the cluster's own Secrets.
         has_held_data: false,
         referenced,
         current: current.map(data).unwrap_or_default(),

@@ -27,7 +27,7 @@ impl HeldData {
     /// Refuses to found a cluster in an empty database if the record exists.
     pub(super) fn check_new(&self, database: &Database) -> Result<(), StoreError> {
         let record = if self.from_operator.exists() {
-            "an annotation of the storage key's Secret".to_owned()
+            "the annotation timcluster.io/held-data".to_owned()
         } else if self.beside_key.exists() {
             self.beside_key.display().to_string()
         } else {

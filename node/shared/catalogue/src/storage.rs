@@ -609,7 +609,7 @@ causes! {
         what: "The databases are empty, but the cluster has held data.",
         why: "Their volumes are lost, or the DSNs lead to other databases.",
         meaning: "Nodes create no tables and admit no client, so nobody can register the names of the lost accounts.",
-        remedy: "correct the DSNs, or restore a backup; to start empty instead, delete the file that the message names, or on Kubernetes run kubectl annotate secret SECRET held-data.timcluster.io/CLUSTER- for the storage key's Secret",
+        remedy: "correct the DSNs, or restore a backup; to start empty instead, delete the file that the message names, or on Kubernetes run kubectl annotate secret NAME-storage timcluster.io/held-data-, with NAME-ca if spec.storageKeySecretRef is set",
         severity: Stays,
     }
 

@@ -1,6 +1,7 @@
 //! The object `owner`, which names the one cluster that may write and delete in a store.
 //!
-//! It is one line: the cluster's identity, `copy` or `original`, and its cluster ID. Nodes of 0.8.0 ignore it.
+//! It is one line: the cluster's identity, `copy` or `original`, and its cluster ID. Released nodes
+//! ignore it.
 
 use crate::{Blobs, Error};
 use futures::TryStreamExt as _;
@@ -147,7 +148,8 @@ mod tests {
             ("files/owner", "damaged", unknown.clone()),
             ("files/owner", long.as_str(), unknown),
         ] {
-            let (store, prefix) = (InMemory::new(), Path::from("files"));
+            let store = InMemory::new();
+            let prefix = Path::from("files");
             store.put(&name.into(), content.to_owned().into()).await.unwrap();
             assert_eq!(claim(&store, &prefix, Some(&first)).await.unwrap(), expected);
             let for_second = match expected {

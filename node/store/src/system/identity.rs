@@ -133,7 +133,8 @@ mod tests {
 
     #[test]
     fn takeover_outranks_its_copy_and_a_copy_outranks_another_cluster() {
-        let (copy, original) = (Identity::copy, Identity::original);
+        let copy = Identity::copy;
+        let original = Identity::original;
         for (mut found, expected) in [
             (vec![], None),
             (vec![copy(2), original(2)], Some(original(2))),

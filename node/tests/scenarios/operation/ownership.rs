@@ -182,7 +182,7 @@ async fn cluster_that_has_lost_all_its_files_needs_an_explicit_new_start() {
     cluster.until_text(0, "/status", "chat.held-data").await;
     std::fs::write(&from_operator, "").unwrap();
     cluster.allow_new_start();
-    cluster.until_text(0, "/status", "an annotation").await;
+    cluster.until_text(0, "/status", "the annotation").await;
     cluster.until_text(0, "/status", "TIM-S224").await;
     assert_eq!(std::fs::read_dir(&data).unwrap().count(), 0);
     std::fs::remove_file(from_operator).unwrap();
