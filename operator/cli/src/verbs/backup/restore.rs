@@ -166,6 +166,10 @@ async fn report(
         "Start it with: {}",
         Invocation::of(global, false).command("up")
     ));
+    terminal.message(format!(
+        "It sends no webhooks or push notifications. If it replaces the original, then run: {}",
+        Invocation::of(global, false).command(&format!("takeover {name}"))
+    ));
     match &manifest["skipped"] {
         Value::Null => Ok(Exit::Done),
         skipped => lacking(&format!(
