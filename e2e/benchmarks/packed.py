@@ -153,7 +153,8 @@ def traffic(site: AgedSite, config: Figures) -> dict[str, float]:
     """Measures new messages in the steady state of a setting."""
     options, users = site.options, direct.pairs(site.options)
     site.restart(config)
-    await_scan(site)
+    if config == PACKING:
+        await_scan(site)
     site.server.seed(users.records(), users.friendships(2))
     steps = [Step("Warm-up", options.rate, RAMP_WARM_UP), Step("App", options.busy_rate, f"{options.seconds}s")]
     _, app = run_app(site.server, "--clients app", steps)
