@@ -28,6 +28,7 @@ from benchmarks.interference import QUERIES
 from benchmarks.large_room import large_room
 from benchmarks.many_databases import many_databases
 from benchmarks.packed import PARTS, packed
+from benchmarks.refill import refill
 from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
 from benchmarks.room import ENCODINGS, room
@@ -151,6 +152,10 @@ def add_cluster_parts(add: AddParser) -> None:
     part.add_argument("--concurrency", type=int, choices=threads, default=32, metavar="N", help="friendships in flight")
     part.add_argument("--group-size", type=positive, default=80, help="online accounts per friendship in flight")
     part.add_argument("--limits", action="store_true", help="give each node and database a CPU share (needs root)")
+    part = add(refill, "refill one lost database beside chat, and compare with a restore of all", build_flags())
+    part.add_argument("--databases", type=several, default=8, help="on one PostgreSQL server")
+    part.add_argument("--messages", type=positive, default=1_000_000, help="in all databases")
+    part.add_argument("--sessions", type=positive, default=256, help="accounts of the app, a multiple of 32")
     part = add(repartition, "split a database that clients have saturated for --seconds", build_flags())
     part.add_argument("--pairs", type=positive, default=500, help="that saturate the source")
     part.add_argument("--source-percent", type=positive, default=25, help="of a core, for the source")

@@ -12,6 +12,8 @@ mod format_1;
 mod model;
 #[path = "backups/ownership.rs"]
 mod ownership;
+#[path = "backups/refill.rs"]
+mod refill;
 #[path = "backups/revoked.rs"]
 mod revoked;
 

@@ -157,6 +157,7 @@ mod operation {
     mod presence_store;
     mod proxies;
     mod rebalance;
+    mod refills;
     mod repartition_crashes;
     mod repartitions;
     mod safeguards;

@@ -544,6 +544,23 @@ fn databases() -> Vec<Case<Site>> {
             },
             restore_d1,
         ),
+        case(
+            "TIM-S173",
+            "tim refill",
+            |site| {
+                site.fault = |observed| {
+                    for report in observed.nodes.iter_mut().flat_map(|node| &mut node.report) {
+                        report.open_databases.retain(|name| name != "d1");
+                        report.database_causes = vec![tim_plan::databases::DatabaseCause {
+                            database: "d1".into(),
+                            code: "TIM-S173".into(),
+                            details: "database d1 is empty".into(),
+                        }];
+                    }
+                }
+            },
+            Site::end_fault,
+        ),
         case("TIM-S121", "add the database back", remove_d1, restore_d1),
         case("TIM-S121", "tim move", remove_d1, |site| {
             site.map = ranges(&[(0, "d0"), (524_288, "d0")])

@@ -50,6 +50,42 @@ fn database_is_not_blamed_while_no_node_starts() {
 }
 
 #[test]
+fn empty_database_is_lost_and_stalls_the_cluster_until_it_is_refilled() {
+    let mut site = Site::settled(json!({"count": 2}));
+    let mut observed = site.observed();
+    for report in observed.nodes.iter_mut().flat_map(|node| &mut node.report) {
+        report.open_databases.retain(|name| name != "db-2");
+        report.database_causes = vec![tim_plan::databases::DatabaseCause {
+            database: "db-2".into(),
+            code: "TIM-S173".into(),
+            details: "database db-2 is empty".into(),
+        }];
+    }
+    let lost = plan(&observed);
+    let status = json!(lost.status);
+    assert_eq!(status["databases"][0]["state"], "Serving");
+    assert_eq!(status["databases"][1]["state"], "Lost");
+    assert_eq!(status["balance"]["state"], "Halted");
+    let stalled = lost
+        .status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == "Stalled");
+    assert!(
+        stalled.is_some_and(|it| it.status == "True" && it.message.contains("kubectl tim refill chat db-2")),
+        "{stalled:?}"
+    );
+    assert!(
+        !lost
+            .actions
+            .iter()
+            .any(|action| matches!(action, Action::Database(_)))
+    );
+    site.settle();
+    assert_eq!(site.states(), "db-1 Serving, db-2 Serving");
+}
+
+#[test]
 fn count_adds_and_retires_databases_and_no_number_is_reused() {
     let mut site = Site::settled(json!({"count": 1}));
     site.edit("count", json!(3));
