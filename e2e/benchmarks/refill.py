@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from dataclasses import replace
 from pathlib import Path
 
 from .aged import timed
@@ -19,7 +18,7 @@ from .results import Rows, repeat
 from .servers import CURRENT, Server, one_cluster
 from .support import run
 
-# With both accounts and the conversation in intact databases, which two thirds of all pairs have.
+# Those whose accounts and conversation are all in intact databases keep chatting, which is two thirds.
 PAIRS = 24
 PAUSE_SECONDS = 0.05
 
@@ -38,7 +37,7 @@ def restore(server: Server, backup: Path) -> float:
         path, key = directory / "bench.yaml", host.directory / f".tim/{NAME}/keys/storage.key"
         path.write_text(manifest(host.shape, [target.dsn_of(number) for number in range(host.shape.databases)]))
         command = (host.program, "--dir", directory, "restore", backup, path, "--storage-key-file", key)
-        seconds = timed("restore", lambda: run(*command) and "")
+        seconds = timed("restore", lambda: run(*command))
     shutil.rmtree(directory)
     return seconds
 
@@ -54,7 +53,8 @@ class Chat:
     def send(self) -> float:
         """Returns the seconds until the message was stored, and exits if it was not."""
         started, text = time.monotonic(), f"message {len(self.sent)}"
-        call(self.server, "POST", f"accounts/{self.sender}/direct/{self.receiver}/messages", {"text": text})
+        message = {"id": len(self.sent) + 1, "peer": self.receiver, "text": text}
+        call(self.server, "POST", f"accounts/{self.sender}/messages", message)
         self.sent.append(text)
         return time.monotonic() - started
 
@@ -67,11 +67,11 @@ class Chat:
 
     def check(self) -> None:
         stored: list[str] = []
-        path, before = f"accounts/{self.sender}/direct/{self.receiver}/history?limit=100", ""
-        while len(stored) < len(self.sent) and (page := call(self.server, "GET", path + before)["messages"]):
-            page.sort(key=lambda message: int(message["number"]))
-            stored[:0] = [message.get("text", "") for message in page]
-            before = f"&before={page[0]['number']}"
+        path, after = f"accounts/{self.sender}/history/{self.receiver}?limit=100&after=", "0"
+        while after:
+            page = call(self.server, "GET", path + after)
+            stored += (message.get("text", "") for message in page["messages"])
+            after = page.get("next", "")
         if stored[-len(self.sent) :] != self.sent:
             sys.exit(f"an intact database lacks some of {len(self.sent)} messages, or has them in another order")
 
@@ -81,7 +81,7 @@ def beside(chats: list[Chat], work: Callable[[], float]) -> tuple[float, float]:
     longest, node = 0.0, chats[0].server.nodes[0]
     with ThreadPoolExecutor(1) as pool:
         result = pool.submit(work)
-        while not result.done() or not (result.result() and (node.status()["rewind"] or {}).get("repaired")):
+        while not result.done() or (not result.exception() and not (node.status()["rewind"] or {}).get("repaired")):
             for chat in chats:
                 longest = max(longest, chat.send())
                 time.sleep(PAUSE_SECONDS)
@@ -93,7 +93,7 @@ def beside(chats: list[Chat], work: Callable[[], float]) -> tuple[float, float]:
 def measure(server: Server) -> Rows:
     host, database, last = server.host, server.databases[0], server.host.shape.databases - 1
     server.seed_users()
-    History(server.options.messages, replace(server.users(), count=server.options.sessions)).store(server)
+    History(server.options.messages, server.users()).store(server)
     chats = [Chat(server, number) for number in range(PAIRS)]
     backup = host.directory / "backup"
     host.tim(f"backup {NAME} --to {backup}")

@@ -169,7 +169,7 @@ impl Refill {
         };
         let settings = self.settings(backup.as_ref()).await?;
         let (contents, rows) = match &backup {
-            Some(backup) => self.check(backup).await?,
+            Some(backup) => Box::pin(self.check(backup)).await?,
             None => (None, 0),
         };
         let Some(lease) = self.target.await_lease().await? else {
@@ -240,7 +240,6 @@ impl Refill {
     }
 
     /// Returns the needed part of a backup, unless it has format 1, and the number of the lost slots' rows.
-    #[crate::boxed]
     async fn check<'a>(&self, backup: &'a Opened<'_>) -> Result<(Option<Contents<'a>>, u64), Report> {
         let slots = self.slots();
         let Some(mut contents) = backup.contents(false).await? else {
@@ -274,14 +273,19 @@ impl Refill {
         contents: Option<&Contents<'_>>,
         rows: u64,
     ) -> Result<(), Report> {
-        match (contents, backup) {
-            (Some(contents), _) => contents.restore_rows(writer).await?,
-            (None, Some(backup)) => copy_format_1(backup, None, writer, None).await?,
-            (None, None) => drop(writer.begin("no backup", &BTreeMap::new()).await?),
+        let interval = self.target.cluster.tuning.checkpoint_interval;
+        loop {
+            match (contents, backup) {
+                (Some(contents), _) => contents.restore_rows(writer).await?,
+                (None, Some(backup)) => copy_format_1(backup, None, writer, None).await?,
+                (None, None) => drop(writer.begin("no backup", &BTreeMap::new()).await?),
+            }
+            match writer.verify(rows, interval).await {
+                // The second pass merges the rows with duplicated keys.
+                Err(report) if *report.cause() == storage::PRIMARY_KEY_MISSING => {}
+                verified => break verified?,
+            }
         }
-        writer
-            .verify(rows, self.target.cluster.tuning.checkpoint_interval)
-            .await?;
         writer.commit().await
     }
 }
