@@ -1,15 +1,12 @@
 # A new cluster that starts from a backup. Kubernetes only; see docs/how-to/restore.md.
-# It needs the Secrets chat-storage (see docs/how-to/backup-keys.md), chat-backup (examples/backup.yaml) and
-# chat-d0 (an empty database; examples/postgresql.yaml).
+# It needs the Secrets chat-storage (see docs/how-to/backup-keys.md) and chat-backup (examples/backup.yaml).
 apiVersion: timcluster.io/v1alpha1
 kind: TimCluster
 metadata:
   name: chat
 spec:
   replicas: 3
-  databases:
-  - name: d0
-    dsnSecretRef: {name: chat-d0, key: dsn}
+  managedDatabases: {count: 2}
   restore:
     backupName: chat-20261228-0300-5f0c21ab
     s3:

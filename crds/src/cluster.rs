@@ -301,8 +301,8 @@ pub struct TimClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Box<Backup>>,
 
-    /// Fills the empty databases of a new cluster from a backup before any node starts. The storage key must
-    /// be provided. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
+    /// Restores a backup before any node starts, into new managed databases or empty `databases`. The storage
+    /// key must exist. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<Box<Restore>>,
 

@@ -1,4 +1,4 @@
-//! WAL archiving and point-in-time recovery with pgBackRest, as in `docs/how-to/restore.md`.
+//! WAL archiving and point-in-time recovery with pgBackRest, as in `docs/how-to/restore-with-other-tools.md`.
 
 use std::fs;
 

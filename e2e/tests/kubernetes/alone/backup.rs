@@ -66,7 +66,11 @@ async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Re
         .await?;
         let cluster = Box::pin(restore(sandbox, &s3, &saved)).await?;
         Box::pin(compare(&cluster.service().await?, &saved)).await?;
-        Box::pin(super::restore_drill::run(sandbox, &cluster, &s3)).await
+        Box::pin(super::restore_drill::run(sandbox, &cluster, &s3)).await?;
+        Box::pin(super::restore_drill::repeat_with_managed_databases(
+            sandbox, &cluster,
+        ))
+        .await
     })
     .await
 }

@@ -57,7 +57,8 @@ async fn full_restored_objects_are_adopted_and_copies_are_ignored() -> anyhow::R
             // The configuration names the namespace, so it is a new revision.
             let is_config = metadata["labels"]["app.kubernetes.io/component"] == "config";
             anyhow::ensure!(is_config || before["metadata"]["uid"] == metadata["uid"], "replaced: {metadata}");
-            let unowned = metadata["name"] == "chat-public" || metadata["name"] == "chat-storage";
+            let unowned = ["chat-public", "chat-storage", "chat-ca", "chat-administrator"];
+            let unowned = unowned.iter().any(|name| metadata["name"] == *name);
             let owner = metadata["ownerReferences"][0]["uid"].as_str();
             anyhow::ensure!(owner == uid.as_deref().filter(|_| !unowned), "{metadata}");
         }

@@ -72,10 +72,15 @@ async fn objects_at_rest(sandbox: &Sandbox) -> anyhow::Result<BTreeSet<String>> 
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn full_deletion_leaves_the_volume_and_the_storage_key() -> anyhow::Result<()> {
+async fn full_deletion_leaves_the_volume_the_storage_key_the_ca_and_the_token() -> anyhow::Result<()> {
     Sandbox::run("retain", async |sandbox| {
         let left = left_by(sandbox, "Retain").await?;
-        let wanted = ["persistentvolumeclaim/data-minimal-0", "secret/minimal-storage"];
+        let wanted = [
+            "persistentvolumeclaim/data-minimal-0",
+            "secret/minimal-administrator",
+            "secret/minimal-ca",
+            "secret/minimal-storage",
+        ];
         anyhow::ensure!(left == wanted.map(str::to_owned).into(), "{left:?}");
         // The same cluster can be recreated from them.
         sandbox.apply_file("examples/01-minimal.yaml").await?;

@@ -69,6 +69,15 @@ async fn full_one_resource_scales_its_nodes_and_databases_and_outlives_its_delet
             .kubectl(&["wait", "--for=create", "statefulset/chat-db-1", "--timeout=150s"])
             .await?;
 
+        // So is its Secret, with the password that the volume knows.
+        let secrets = sandbox.api::<Secret>();
+        let lost = secrets.get("chat-db-1").await?;
+        sandbox
+            .kubectl(&["delete", "secret", "chat-db-1", "--wait=false"])
+            .await?;
+        let is_back = |secret: &Secret| secret.metadata.uid != lost.metadata.uid && secret.data == lost.data;
+        until_there(&secrets, "chat-db-1", "the Secret is back", is_back).await?;
+
         delete_retired(sandbox, &cluster).await?;
         let label = "timcluster.io/database=db-4";
         until_all(&sandbox.api::<Pod>(), label, "its pod is gone", |pods| {

@@ -243,7 +243,7 @@ async fn restored_data_center_is_unready_until_it_has_caught_up() {
     }
 }
 
-/// Follows `docs/how-to/restore.md#point-in-time-recovery`.
+/// Follows `docs/how-to/restore-with-other-tools.md#point-in-time-recovery`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
 async fn full_two_servers_are_recovered_to_one_time_with_pgbackrest() {
