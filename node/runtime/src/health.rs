@@ -164,6 +164,8 @@ impl fmt::Display for Component {
             Self::Database(name) => write!(formatter, "database {name}"),
             Self::Fences => formatter.write_str("fences"),
             Self::Rewind => formatter.write_str("rewind"),
+            Self::Replay => formatter.write_str("replay of withdrawals"),
+            Self::WithdrawalLog => formatter.write_str("withdrawal log"),
             Self::Peers => formatter.write_str("peers"),
             Self::Secret => formatter.write_str("cluster secret"),
             Self::Configuration => formatter.write_str("configuration"),

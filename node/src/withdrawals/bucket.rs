@@ -81,6 +81,10 @@ pub(super) async fn exchange(node: &Layers) -> Result<(), Report> {
     }
     let listed = Vec::from_iter(newest.values().rev().copied());
     download(node, &copy, listed).await?;
+    // A restored copy may have the original's cluster ID and backups.
+    if !node.databases.delivers_outbound() {
+        return Ok(());
+    }
     if !node.databases.delivers_outbound() {
         // A copy may share this place with its original, whose next restore must not replay the copy's
         // deletions.

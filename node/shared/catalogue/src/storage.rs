@@ -409,7 +409,7 @@ causes! {
         what: "A database has gone back in time, or may have.",
         why: "It was restored or has failed over. It lacks an acknowledged commit, or the last commits of a failed node cannot be checked.",
         meaning: "Its latest commits may be lost. Chat continues. Until the nodes have repaired the cluster, no account can be created, and no backup or repartition can start.",
-        remedy: "correct the DSN if it leads to an old copy; otherwise wait for the repair, run tim acknowledge, and repeat the lost deletions, blocks and password changes",
+        remedy: "correct the DSN if it leads to an old copy; otherwise wait for the repair, and run tim acknowledge",
         severity: Retried,
     }
 

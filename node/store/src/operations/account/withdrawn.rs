@@ -1,6 +1,6 @@
 //! Logs the withdrawals that change an account's row, and repeats them.
 
-use tim_core::account_keys::AccountKeys;
+use tim_core::account_keys::{AccountKeys, KeysUpdate};
 use tim_core::border::account::Stamps;
 use tim_core::id::AccountId;
 
@@ -70,13 +70,23 @@ pub(crate) async fn repeat_keys(
 ) -> Result<(), StoreError> {
     if account_row::find(transaction, id, transaction.row_lock())
         .await?
-        .is_some()
-        && keys_in(transaction, id)
-            .await?
-            .is_some_and(|stored| stored.version < keys.version)
+        .is_none()
     {
-        write_merged_keys(transaction, id, keys).await?;
-        owe(transaction, id, None).await?;
+        return Ok(());
     }
-    Ok(())
+    let stored = keys_in(transaction, id).await?;
+    let Some(stored) = stored.filter(|stored| stored.version < keys.version) else {
+        return Ok(());
+    };
+    // As a write, so that the replaced keys do not count as concurrent ones.
+    let update = KeysUpdate {
+        token: None,
+        record: keys.record.clone(),
+        vault: keys.vault.clone(),
+        rekey: true,
+        merged: Default::default(),
+    };
+    let keys = AccountKeys::updated(Some(stored), update, keys.version);
+    write_merged_keys(transaction, id, &keys).await?;
+    owe(transaction, id, None).await
 }
