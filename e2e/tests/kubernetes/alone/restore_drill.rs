@@ -313,11 +313,19 @@ async fn replace(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Re
 /// Ends the report of the restore. The announcement of a switchover takes the operator's other way to a node.
 async fn acknowledge(sandbox: &Sandbox) -> anyhow::Result<()> {
     follow(sandbox, "kubectl tim acknowledge chat --yes").await?;
+    follow(sandbox, "kubectl tim takeover chat").await?;
     follow(
         sandbox,
-        "kubectl wait timcluster/chat --for=condition=DataIntact --timeout=2m",
+        "kubectl tim status chat --wait-for healthy --timeout 10m",
     )
     .await?;
+    let intact = [
+        "wait",
+        "timcluster/chat",
+        "--for=condition=DataIntact",
+        "--timeout=2m",
+    ];
+    sandbox.kubectl(&intact).await?;
     let announced = sandbox.tim(&["switchover", "chat", "d1"]).await?;
     ensure!(announced.success, "{announced:?}");
     Ok(())
