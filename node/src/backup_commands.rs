@@ -298,8 +298,8 @@ async fn restore(
     Ok(restored)
 }
 
-/// Fails if a restore would give its first slots to a database whose server does not flush. The restore itself
-/// reports any other error.
+/// Fails if a restore would give its first slots to a database whose server does not flush. The restore
+/// itself reports any other error.
 async fn require_flush(config: &NodeConfig, target: &Target) -> Result<(), Report> {
     for name in target.map.databases() {
         let marker = tim_config::commit_loss_file(name.as_str());

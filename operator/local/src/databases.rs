@@ -176,7 +176,8 @@ fn resolve(
                 if needs_no_secret(directory, cluster, &database.name) {
                     return declared_file(directory, cluster, &database.name);
                 }
-                let (name, location) = (database.name.clone(), Location::SecretMissing);
+                let name = database.name.clone();
+                let location = Location::SecretMissing;
                 return Ok((DatabaseLocation { name, location }, None));
             };
             let dsn = secret

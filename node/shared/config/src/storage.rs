@@ -65,8 +65,8 @@ impl Default for Storage {
 /// some too.
 const CLUSTER_CONNECTIONS: usize = 90;
 
-/// Returns the name of the file beside a database's DSN whose presence accepts that its server does not flush.
-/// Unlike a key, it does not stop a node of an earlier release.
+/// Returns the name of the file beside a database's DSN whose presence accepts that its server does not
+/// flush. Unlike a key, it does not stop a node of an earlier release.
 #[must_use]
 pub fn commit_loss_file(database: &str) -> String {
     format!("{database}.accept-commit-loss")

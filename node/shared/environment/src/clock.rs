@@ -71,7 +71,8 @@ pub fn unix_time() -> Duration {
 pub fn system_time() -> Duration {
     let now = INSTALLED.with(|installed| installed.get().map(|(clock, _)| clock.now()));
     let now = now.unwrap_or_else(|| {
-        let (now, offset) = (SystemTime::now(), test_offset_seconds());
+        let now = SystemTime::now();
+        let offset = test_offset_seconds();
         let size = Duration::from_secs(offset.unsigned_abs().into());
         if offset < 0 { now - size } else { now + size }
     });

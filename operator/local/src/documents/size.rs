@@ -4,15 +4,16 @@ use crate::changes::{FieldChange, between_clusters};
 use crate::objects::last_applied;
 use tim_crds::{TimCluster, TimClusterSpec};
 
-/// Gives `wanted` the present value of each such field that the manifest has not changed since its last apply.
-/// Returns the differences from the manifest.
+/// Gives `wanted` the present value of each such field that the manifest has not changed since its last
+/// apply. Returns the differences from the manifest.
 pub(super) fn keep(present: &TimCluster, wanted: &mut TimCluster, forces_replicas: bool) -> Vec<FieldChange> {
     let applied = last_applied(present).and_then(|spec| serde_json::from_value::<TimClusterSpec>(spec).ok());
     let Some(applied) = applied else {
         return Vec::new();
     };
     let manifest = wanted.clone();
-    let (present, spec) = (&present.spec, &mut wanted.spec);
+    let present = &present.spec;
+    let spec = &mut wanted.spec;
     if spec.replicas == applied.replicas && !forces_replicas {
         spec.replicas = present.replicas;
     }
