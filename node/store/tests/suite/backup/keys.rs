@@ -4,7 +4,10 @@ use super::*;
 
 const TOKENS: i16 = 2;
 
-on_every_engine!(table_without_its_primary_key_is_reported_and_restores_its_newest_rows);
+on_every_engine!(
+    table_without_its_primary_key_is_reported_and_restores_its_newest_rows,
+    restore_keeps_the_newest_row_of_a_key_in_any_batch
+);
 
 async fn keyless_tables(store: &Store) -> Vec<&'static str> {
     let mut view = backup::snapshot(store).await.unwrap().0.views.remove(0);
@@ -37,8 +40,6 @@ async fn table_without_its_primary_key_is_reported_and_restores_its_newest_rows(
     target.restore_all(&target.even(), &backup).await;
     assert_eq!(target.0[0].sum("version", "tim_token").await, "36");
 }
-
-on_every_engine!(restore_keeps_the_newest_row_of_a_key_in_any_batch);
 
 async fn restore_keeps_the_newest_row_of_a_key_in_any_batch(engine: Engine) {
     let (batches, settings) = tokens(2).await;
