@@ -193,8 +193,8 @@ pub struct BackupLoss {
     pub lost_attachments: i64,
     /// Number of files that do not decrypt.
     pub damaged_attachments: i64,
-    /// Number of database rows that do not decrypt, of conversations that disagree with their messages, and of
-    /// tables without a primary key.
+    /// Number of database rows that do not decrypt, of conversations that disagree with their messages, and
+    /// of tables without a primary key.
     pub damaged_rows: i64,
     /// Number of slots whose database was lost.
     #[serde(default)]

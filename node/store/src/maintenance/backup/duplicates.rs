@@ -116,8 +116,8 @@ impl Writer<'_> {
         Ok(!restore_progress(database, Subject::Duplicates).await?.is_empty())
     }
 
-    /// Returns the report for a failed index build. After a duplicated key, the database is written again with
-    /// its indexes in place, which lets [`merge_newest`] find the rows.
+    /// Returns the report for a failed index build. After a duplicated key, the database is written again
+    /// with its indexes in place, which lets [`merge_newest`] find the rows.
     #[tim_macros::boxed]
     pub(super) async fn index_failure(&self, database: &Database, error: StoreError) -> Report {
         if !matches!(&error, StoreError::Engine { reason, .. } if reason.is_duplicate()) {

@@ -78,6 +78,21 @@ impl Subject for Backups {
     }
 }
 
+fn missing_recovery_key() -> Case<Backups> {
+    case(
+        "TIM-K195",
+        "run kubectl tim backup create-key",
+        |backups| {
+            backups.0.recovery_key = "";
+            backups.back_up();
+        },
+        |backups| {
+            backups.0.recovery_key = "fingerprint";
+            backups.back_up();
+        },
+    )
+}
+
 pub(crate) fn cases() -> Vec<Case<Backups>> {
     vec![
         case(
@@ -89,18 +104,7 @@ pub(crate) fn cases() -> Vec<Case<Backups>> {
             },
             |backups| backups.0.cluster.spec.backup = hourly(json!(null)).cluster.spec.backup,
         ),
-        case(
-            "TIM-K195",
-            "run kubectl tim backup create-key",
-            |backups| {
-                backups.0.recovery_key = "";
-                backups.back_up();
-            },
-            |backups| {
-                backups.0.recovery_key = "fingerprint";
-                backups.back_up();
-            },
-        ),
+        missing_recovery_key(),
         case(
             "TIM-K141",
             "check the cluster",
