@@ -85,11 +85,6 @@ pub(super) async fn exchange(node: &Layers) -> Result<(), Report> {
     if !node.databases.delivers_outbound() {
         return Ok(());
     }
-    if !node.databases.delivers_outbound() {
-        // A copy may share this place with its original, whose next restore must not replay the copy's
-        // deletions.
-        return Ok(());
-    }
     for object in log.with(|segments| Ok(segments.objects())).await? {
         if newest.get(&object.id).is_none_or(|stored| *stored < object) {
             let mut frames = log

@@ -80,6 +80,30 @@ async fn events_survive_a_restart_a_restore_and_the_expiry_of_their_rows() {
     .await;
 }
 
+#[tim_macros::scenario]
+async fn restored_copy_federates_only_after_its_takeover() {
+    let mut net = Federation::start(&[1, 1]).await;
+    let (_alice_owner, mut alice) = join(&net, ALPHA, "alice", Master(1)).await;
+    let (bob_owner, mut bob) = join(&net, BETA, "bob", Master(2)).await;
+    befriend(&mut alice, &mut bob).await;
+    net[BETA].terminate(0).await;
+    let place = net[BETA].directory.path().join("backup");
+    net[BETA].subcommand(&["backup", "--to"], &place).unwrap();
+    net.wipe(BETA);
+    net[BETA].subcommand(&["restore", "--from"], &place).unwrap();
+    net.spawn(BETA);
+    net[BETA].see_each_other(1).await;
+
+    alice.send(&bob.id, "for the original").await;
+    net[BETA].advance(Duration::from_secs(20)).await;
+    assert_ne!(net.status(ALPHA).await["owed"], 0);
+    net[BETA].take_over().await;
+    net.ready(BETA).await;
+    bob = reopen(&net, BETA, ("bob", bob_owner.id.as_str())).await;
+    bob.message_where(|one| ciphertext(one) == "for the original")
+        .await;
+}
+
 const DAY_SECONDS: i64 = 86_400;
 
 async fn exchange_with_present_dates(from: &mut User, to: &mut User, text: &str) {
