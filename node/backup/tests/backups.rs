@@ -695,7 +695,10 @@ async fn jobs_are_idempotent_and_leave_other_clusters_backups_alone() {
     ));
 
     let foreign = Jobs::new(Site::new("other", 1).cluster, store, config);
-    assert!(matches!(foreign.start("a").await.unwrap().1, Status::Failed(_)));
+    assert!(matches!(
+        foreign.start("a", "").await.unwrap().1,
+        Status::Failed(_)
+    ));
     assert_eq!(code(foreign.delete("a").await), "TIM-S151");
     assert_eq!(files(&directory), complete);
     assert!(matches!(jobs.delete("a").await.unwrap().1, Status::Deleting));
