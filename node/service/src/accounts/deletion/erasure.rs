@@ -222,21 +222,19 @@ impl Erasure {
     }
 
     /// No other account can read these two, so they are removed even if sent messages are kept.
+    fn own_conversations(&self) -> [ConversationId; 2] {
+        [
+            placement::system_conversation(&self.account),
+            placement::direct_conversation(&self.account, &self.account),
+        ]
+    }
+
     async fn remove_own_conversations(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let databases = &self.accounts.runtime.databases;
-        let account = &self.account;
-        for conversation in [
-            placement::system_conversation(account),
-            placement::direct_conversation(account, account),
-        ] {
+        for conversation in self.own_conversations() {
             while has_more(databases.remove_conversation(&conversation).await?)? {
                 run.pace_at(placement::slot(&conversation.0)).await?;
             }
-            withdrawals::log(
-                databases.store(),
-                Withdrawal::Traces(Deleted::of(deletion), conversation, None),
-            )
-            .await;
         }
         Ok(())
     }
@@ -244,6 +242,10 @@ impl Erasure {
     async fn finish(&self, deletion: &Deletion) -> Result<(), Stopped> {
         let databases = &self.accounts.runtime.databases;
         let account = &self.account;
+        for conversation in self.own_conversations() {
+            let traces = Withdrawal::Traces(Deleted::of(deletion), conversation, None);
+            withdrawals::log(databases.store(), traces).await;
+        }
         done(databases.remove_reports_about(account).await?)?;
         // A damaged list must not hold up the deletion, and the user of a lost account may sign on again.
         let identities = match databases.device_list(account).await {

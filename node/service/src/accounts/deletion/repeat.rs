@@ -50,8 +50,9 @@ pub async fn repeat_erasure(
         }
     }
     let mut behind = Some(Seq(0));
+    // The store reports a damaged row, which must not keep its whole range from being served.
     while let Some(seq) = behind {
-        behind = databases.erase_entries(conversation, deletion, seq).await?;
+        behind = databases.erase_entries(conversation, deletion, seq).await?.next;
     }
     while has_more(databases.remove_grants(conversation, deletion).await?)? {}
     has_more(databases.remove_traces(conversation, account).await?)?;
