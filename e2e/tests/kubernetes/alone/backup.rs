@@ -406,6 +406,7 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
         restored.message.contains("(rows: 0, attachments: 1)"),
         "{restored:?}"
     );
+    super::restore_drill::accept_loss(sandbox, &cluster).await?;
     let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
     cluster
         .until_pods("pods without the restore", |pods| {

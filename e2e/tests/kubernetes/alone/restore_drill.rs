@@ -1,6 +1,6 @@
 //! Follows `docs/how-to/restore-drill.md` and `restore.md` with two encrypted clients that stay open.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
 use k8s_openapi::api::core::v1::{Pod, Secret, Service};
@@ -27,6 +27,7 @@ const PAGES: &str = concat!(
 );
 const CLIENT_PORT: u16 = 5080;
 const NODES: i32 = 2;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs a command that a page has on a line of its own, and returns its output.
 async fn follow(sandbox: &Sandbox, command: &str) -> anyhow::Result<String> {
@@ -217,6 +218,7 @@ pub(super) async fn repeat_with_managed_databases(
             "kubectl wait timcluster/chat --for=condition=Restored --timeout=1h",
         )
         .await?;
+        accept_loss(sandbox, cluster).await?;
         let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
         cluster
             .until_pods("pods without the restore", |pods| {
@@ -308,6 +310,19 @@ async fn replace(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Re
     )
     .await?;
     Ok(())
+}
+
+/// Acknowledges a restore, which admits clients even if the withdrawal log was lost with the namespace.
+pub(super) async fn accept_loss(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
+    cluster.until_condition("DataIntact", "False", "").await?;
+    // The command fails while the operator replaces the pods, and until the repair has counted the loss.
+    let accepting = async {
+        while !sandbox.tim(&["acknowledge", "chat", "--yes"]).await?.success {
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        anyhow::Ok(())
+    };
+    while_progressing(accepting).await?
 }
 
 /// Ends the report of the restore. The announcement of a switchover takes the operator's other way to a node.

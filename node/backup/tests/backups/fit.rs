@@ -7,7 +7,7 @@ use tim_core::id::Slot;
 use tim_core::placement::SLOT_COUNT;
 
 fn databases(count: usize, capacity: u64) -> (Capacities, PartitionMap) {
-    let names = Vec::from_iter((0..count).map(|index| DatabaseName::new(&format!("db-{index}")).unwrap()));
+    let names = Vec::from_iter((0..count).map(|index| DatabaseName::new(format!("db-{index}")).unwrap()));
     let capacities = Capacities {
         bytes: names.iter().map(|name| (name.clone(), capacity)).collect(),
         spares: Vec::new(),
