@@ -114,7 +114,8 @@ fn add_databases(folder: &ClusterDirectory, cluster: &TimCluster, failure: &Fail
 
 /// Returns the volumes of the cluster that was backed up, if it is on this machine.
 fn original_volumes(arguments: &RestoreArguments) -> Vec<PathBuf> {
-    let beside_key = arguments.storage_key_file.ancestors().nth(2);
+    let key_file = arguments.storage_key_file.as_deref();
+    let beside_key = key_file.and_then(|file| file.ancestors().nth(2));
     let original = arguments.withdrawals_from.as_deref().or(beside_key);
     let nodes = original.and_then(|original| std::fs::read_dir(original.join("nodes")).ok());
     let nodes = nodes.into_iter().flatten().flatten();
