@@ -136,6 +136,8 @@ pub struct TestCluster {
     pub server_api: String,
     /// How long a draining node waits for load balancers, in seconds.
     pub settle_seconds: u64,
+    /// Whether [`Self::ready`] accepts an incomplete withdrawal log. A restore or a clone sets it.
+    pub approves_restore: std::sync::atomic::AtomicBool,
 }
 
 /// Membership timeouts under which a node that stalls on a busy machine is not marked as failed.
@@ -202,6 +204,7 @@ impl TestCluster {
             listeners: String::new(),
             server_api: String::new(),
             settle_seconds: 0,
+            approves_restore: false.into(),
             client_tls: false,
             admin_tls: false,
             certificate: None,
@@ -348,6 +351,10 @@ impl TestCluster {
         command.args(arguments).arg(place).arg("--config").arg(config);
         let output = command.output().unwrap();
         if output.status.success() {
+            if matches!(arguments[0], "restore" | "clone") {
+                self.approves_restore
+                    .store(true, std::sync::atomic::Ordering::Relaxed);
+            }
             Ok(())
         } else {
             Err(String::from_utf8_lossy(&output.stderr)
@@ -603,6 +610,9 @@ log_filter = "info,tim_node=debug"
 
     /// Waits until a node reports that it is ready.
     pub async fn ready(&self, index: usize) {
+        if self.approves_restore.load(std::sync::atomic::Ordering::Relaxed) {
+            Box::pin(rewind::accept_incomplete_log(self, index)).await;
+        }
         self.until(index, "/readyz", "ready", |code, _| code == 200).await;
     }
 

@@ -166,6 +166,29 @@ pub async fn acknowledge(cluster: &TestCluster, epoch: u64) {
     }
 }
 
+/// Waits until a starting node has replayed the withdrawal log, and accepts the log if it is incomplete.
+pub async fn accept_incomplete_log(cluster: &TestCluster, index: usize) {
+    let is_open = |status: &Value| status["rewind"]["awaitsReplay"] == false;
+    let is_decided = |status: &Value| {
+        is_open(status)
+            || status["ready"] == true && status["rewind"].is_null()
+            || status.to_string().contains("TIM-S221")
+    };
+    cluster
+        .until_status(index, "the replay of withdrawals", is_decided)
+        .await;
+    let status = cluster.status(index).await;
+    if status["rewind"]["awaitsReplay"] == true {
+        let epoch = status["rewind"]["epoch"].as_u64().unwrap();
+        let mut control = Box::pin(operator::connect(cluster, index)).await;
+        let reply = control
+            .acknowledge_rewind(AcknowledgeRewindRequest { epoch })
+            .await;
+        assert_eq!(reply.unwrap().into_inner().cause, None);
+        cluster.until_status(index, "the accepted replay", is_open).await;
+    }
+}
+
 /// [`await_scanned`] and [`acknowledge`]. It then waits until no SQLite database has an account to delete.
 ///
 /// Deleting a lost account takes `accounts.deletion.settle_seconds`, whose default exceeds the limit of a

@@ -43,14 +43,23 @@ impl RoomAccess {
         }
     }
 
-    /// Appoints no manager, because the appointed account's membership may be lost.
-    pub fn repeat(&self, room: &mut Room) {
+    #[must_use]
+    pub fn founder(&self) -> &AccountId {
+        &self.founder
+    }
+
+    /// Appoints no manager, and hands the room only to a founder who `is_member`, because the account may be
+    /// lost and its name taken by another person.
+    pub fn repeat(&self, room: &mut Room, is_member: bool) {
         let leaders = room.leaders();
         room.private |= self.private;
         room.cancelled |= self.cancelled;
-        room.founder = self.founder.clone();
+        if is_member || self.founder.is_reserved() {
+            room.founder = self.founder.clone();
+        }
         room.managers.clone_from(&self.managers);
-        room.managers.retain(|manager| leaders.contains(manager));
+        room.managers
+            .retain(|manager| leaders.contains(manager) && *manager != room.founder);
         room.mandates = self.mandates.clone();
         room.settings = self.settings;
         let settings = &mut room.settings;

@@ -149,7 +149,12 @@ async fn repeat_in_room(
         }
     }
     if let Some(access) = &record.room {
-        access.repeat(&mut after);
+        let keys = key_rows(key, Some(transaction.database.keys().account(access.founder())));
+        let founder = room::members_by(transaction, keys, |_| key.1).await?.pop();
+        access.repeat(
+            &mut after,
+            founder.is_some_and(|(_, row)| row.standing.is_member()),
+        );
     }
     if after != before {
         replace_room(transaction, key, &before, &after, version).await?;

@@ -26,6 +26,8 @@ pub(super) struct Saved {
     pub(super) model: Rc<Model>,
     pub(super) holder: Database,
     handovers: usize,
+    /// The number of steps so far.
+    steps: usize,
 }
 
 #[derive(Clone)]
@@ -45,7 +47,9 @@ pub(super) struct World {
     /// The repartition since the last rewind.
     pub(super) repartition: Option<Repartition>,
     /// What the previous holder has of the range, from the end of the copy until the cleanup.
-    retained: Option<Rc<Model>>,
+    retained: Option<(Rc<Model>, usize)>,
+    /// The states around each step, whose withdrawals a rewind repeats.
+    steps: Vec<Rc<[Model; 2]>>,
     pub(super) snapshot: Option<Saved>,
     /// The users whose accounts the last rewind has lost.
     pub(super) lost: BTreeSet<User>,
@@ -101,6 +105,7 @@ impl World {
             handovers: 0,
             repartition: None,
             retained: None,
+            steps: Vec::new(),
             snapshot: None,
             lost: BTreeSet::new(),
             orphans: BTreeSet::new(),
@@ -152,6 +157,7 @@ impl World {
                     model: Rc::new(self.model.clone()),
                     holder: self.holder,
                     handovers: self.handovers,
+                    steps: self.steps.len(),
                 });
             }
             Event::Start(_) | Event::Relocate if self.repartition.is_some() => return None,
@@ -270,7 +276,7 @@ impl World {
             .messages
             .values()
             .filter(|message| message.file.is_some());
-        // A rewind would bring the message back, but not its file.
+        // The file's row is in another database than its message.
         let keeps_files =
             self.snapshot.is_none() || files.all(|message| next.messages.contains_key(&message.id));
         keeps_files
@@ -310,7 +316,8 @@ impl World {
         }
         self.chats
             .extend(self.model.chat_of(action).map(|chat| (marker, chat)));
-        self.model = next;
+        let before = std::mem::replace(&mut self.model, next.clone());
+        self.steps.push(Rc::new([before, next]));
         Some(())
     }
 
@@ -327,22 +334,22 @@ impl World {
             self.holder = 1 - self.holder;
             self.handovers += 1;
         }
-        self.retained =
-            matches!(next, Stage::Cleaning | Stage::RollingBack).then(|| Rc::new(self.model.clone()));
+        self.retained = matches!(next, Stage::Cleaning | Stage::RollingBack)
+            .then(|| (Rc::new(self.model.clone()), self.steps.len()));
         Some(())
     }
 
-    /// Returns the state of the moving range after its holder has gone back, and chooses its next holder.
+    /// Returns the state of the moving range after its holder has gone back, with its number of steps, and chooses its next holder.
     /// Returns `None` if no database has the range any more.
-    fn recover_range(&mut self, saved: &Saved, loss: Loss) -> Option<Rc<Model>> {
+    fn recover_range(&mut self, saved: &Saved, loss: Loss) -> Option<(Rc<Model>, usize)> {
         if loss == Loss::All || saved.handovers == self.handovers {
             self.holder = saved.holder;
-            return Some(Rc::clone(&saved.model));
+            return Some((Rc::clone(&saved.model), saved.steps));
         }
         // The holder has got the range in the lost interval, so the other database takes it back.
         self.holder = 1 - self.holder;
         match self.stage() {
-            Stage::Switched => Some(Rc::new(self.model.clone())),
+            Stage::Switched => Some((Rc::new(self.model.clone()), self.steps.len())),
             _ => self.retained.clone(),
         }
     }
@@ -356,18 +363,21 @@ impl World {
         for zone in ZONES.into_iter().filter(|zone| loss.hits(zone.database(holder))) {
             let earlier = match zone {
                 Zone::Moving => self.recover_range(&saved, loss)?,
-                Zone::Low | Zone::High => Rc::clone(&saved.model),
+                Zone::Low | Zone::High => (Rc::clone(&saved.model), saved.steps),
             };
             copies.push((zone, earlier));
         }
         self.lost.clear();
-        for (zone, earlier) in copies {
+        for (zone, (earlier, steps)) in copies {
             for chat in Chat::all().filter(|chat| placement.of_chat(*chat) == zone) {
                 self.model.rewind_chat(chat, &earlier, &self.chats);
+                for step in &self.steps[steps..] {
+                    self.model.repeat_withdrawals(chat, &step[0], &step[1]);
+                }
             }
             for user in (0..USERS).filter(|user| placement.accounts[*user] == zone) {
                 if self.model.logouts[user] != earlier.logouts[user] {
-                    // Their sessions have a security stamp from the lost interval.
+                    // A node may check their sessions before the revocation is replayed.
                     self.online.retain(|online| online.0 != user);
                 }
                 self.model.rewind_credentials(user, &earlier);

@@ -1,7 +1,7 @@
 //! What a rewind does to conversations and accounts.
 
-use crate::model::action::{Chat, Marker, User};
-use crate::model::state::Model;
+use crate::model::action::{Chat, Marker, USERS, User};
+use crate::model::state::{Model, Relation, Room};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The conversation that each step has written to.
@@ -22,7 +22,95 @@ fn replace_keys<K: Ord + Copy>(own: &mut BTreeSet<K>, other: &BTreeSet<K>, appli
     own.extend(other.iter().copied().filter(applies));
 }
 
+/// Whether the withdrawal log records a change of a relation. It records all but a new one.
+fn is_logged(before: [Relation; 2], after: [Relation; 2]) -> bool {
+    let mut sides = before.into_iter().zip(after);
+    sides.any(|change| change.0 != change.1 && change != (Relation::None, Relation::Added))
+}
+
+/// Returns the logged relations, without one that the database lacks.
+fn repeated(stored: [Relation; 2], logged: [Relation; 2]) -> [Relation; 2] {
+    [0, 1].map(|side| match logged[side] {
+        Relation::Added if stored[side] != Relation::Added => Relation::None,
+        relation => relation,
+    })
+}
+
+impl Room {
+    /// Returns the room's side of its relation with a user, and the user's.
+    fn sides(&self, user: User) -> [Relation; 2] {
+        let side = |is_blocked: bool, is_pending: bool| match (is_blocked, is_pending) {
+            (true, _) => Relation::Blocked,
+            _ if is_pending || self.members.contains(&user) => Relation::Added,
+            _ => Relation::None,
+        };
+        [
+            side(self.banned.contains(&user), self.invited.contains_key(&user)),
+            side(self.blockers.contains(&user), self.applicants.contains(&user)),
+        ]
+    }
+
+    fn repeat_withdrawals(&mut self, before: &Self, after: &Self) {
+        for user in 0..USERS {
+            if !is_logged(before.sides(user), after.sides(user)) && before.muted[user] == after.muted[user] {
+                continue;
+            }
+            let sides = repeated(self.sides(user), after.sides(user));
+            if sides != self.sides(user) {
+                self.part(user);
+            }
+            for (set, side) in [&mut self.banned, &mut self.blockers].into_iter().zip(sides) {
+                set.remove(&user);
+                set.extend((side == Relation::Blocked).then_some(user));
+            }
+            self.muted[user] = after.muted[user];
+        }
+        let access = |room: &Self| {
+            (
+                room.leaders(),
+                room.founder,
+                room.settings,
+                room.revocations,
+                room.has_ended,
+            )
+        };
+        if access(before) != access(after) {
+            let leaders = self.leaders();
+            if self.members.contains(&after.founder) {
+                self.founder = after.founder;
+            }
+            self.managers = &after.managers & &leaders;
+            self.managers.remove(&self.founder);
+            self.settings = after.settings;
+            self.revocations = after.revocations;
+            self.has_ended |= after.has_ended;
+        }
+    }
+}
+
 impl Model {
+    /// Repeats what a lost step has withdrawn or erased in one conversation. An edit erases its message.
+    pub(crate) fn repeat_withdrawals(&mut self, chat: Chat, before: &Self, after: &Self) {
+        match chat {
+            Chat::Room(room) => self.rooms[room].repeat_withdrawals(&before.rooms[room], &after.rooms[room]),
+            Chat::Direct(one, other) => {
+                let sides = |model: &Self| [model.relations[one][other], model.relations[other][one]];
+                if is_logged(sides(before), sides(after)) {
+                    [self.relations[one][other], self.relations[other][one]] =
+                        repeated(sides(self), sides(after));
+                }
+            }
+        }
+        let text = |model: &Self, marker| model.messages.get(&marker).map(|message| message.text);
+        self.erase(|marker, message| message.chat == chat && text(before, marker) != text(after, marker));
+        for (marker, link) in &mut self.links {
+            link.has_ended |= after.links.get(marker).is_some_and(|later| later.has_ended);
+        }
+        let by_member = |key: &(User, Chat)| key.1 == chat;
+        replace(&mut self.cleared, &after.cleared, by_member);
+        replace(&mut self.hidden, &after.hidden, by_member);
+    }
+
     /// Takes one conversation back to an earlier state.
     pub(crate) fn rewind_chat(&mut self, chat: Chat, earlier: &Self, chats: &Chats) {
         // Without `..`, so that a new field must be given its place.
@@ -76,13 +164,15 @@ impl Model {
         replace_keys(&mut self.marked_unread, marked_unread, by_member);
     }
 
-    /// Takes an account's credentials back to an earlier state. Later ones stay known, so that steps can
-    /// present them.
+    /// Ends the credentials that are newer than an earlier state. They stay known, so that steps can present
+    /// them. A revocation outlives the rewind, unless the account is lost.
     pub(crate) fn rewind_credentials(&mut self, user: User, earlier: &Self) {
-        self.logouts[user] = earlier.logouts[user];
+        if earlier.deleted.contains(&user) {
+            self.logouts[user] = earlier.logouts[user];
+        }
         for (marker, credential) in &mut self.credentials {
             if credential.user == user {
-                credential.is_valid = earlier.credentials.get(marker).is_some_and(|one| one.is_valid);
+                credential.is_valid &= earlier.credentials.get(marker).is_some_and(|one| one.is_valid);
             }
         }
     }
