@@ -173,6 +173,7 @@ mod operation {
     mod three_nodes;
     mod unflushed_moves;
     mod upgrades;
+    mod withdrawal_log;
     mod wrong_databases;
     mod wrong_servers;
 }

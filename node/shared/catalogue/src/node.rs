@@ -407,7 +407,7 @@ causes! {
         name: "data_center_not_active",
         reason: "DataCenterNotActive",
         what: "This data centre is not replicating or has not caught up yet.",
-        why: "It is waiting for its own nodes or for another data centre, copying data, or catching up after data_center.resync was raised.",
+        why: "It is waiting for its own nodes or for another data centre, copying data, or catching up after a restore or a raised data_center.resync.",
         meaning: "A new or restored data centre is unready until it has caught up. A cluster that is becoming the first data centre keeps serving.",
         remedy: "wait; if it lasts, check that all nodes have the data_center section and that another data centre is reachable",
         severity: Retried,
