@@ -143,7 +143,7 @@ async fn lost_database_is_refilled_after_a_split_and_a_rotation_while_the_other_
         start(&mut control, split_request("split", SPLIT, 2_000)).await,
         None
     );
-    until_phase(&mut control, "split", RepartitionPhase::Completed).await;
+    until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
     replace_file(
         &cluster.directory.path().join("storage.key"),
         &[7, 8].map(base64_key).join("\n"),

@@ -35,7 +35,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 66] = [
+const CALLS: [&[&str]; 68] = [
     &[],
     &["--help"],
     &["--version"],
