@@ -12,8 +12,8 @@ fn refused(observed: String) -> Report {
 }
 
 impl Databases {
-    /// Returns the DSN of a lost database, and a map that gives it the ranges to refill. Returns `None` if the
-    /// database serves.
+    /// Returns the DSN of a lost database, and a map that gives it the ranges to refill. Returns `None` if
+    /// the database serves.
     ///
     /// # Errors
     /// It is unusable for another reason, a peer uses it, or its ranges are unknown.
@@ -50,8 +50,8 @@ impl Databases {
         Ok(Some((dsn.trim().to_owned(), self.map_to_refill(name).await?)))
     }
 
-    /// A range whose last source still has its rows is left to that database, which then stands in. Those rows
-    /// are newer than a backup's.
+    /// A range whose last source still has its rows is left to that database, which then stands in. Those
+    /// rows are newer than a backup's.
     #[crate::boxed]
     async fn map_to_refill(&self, name: &DatabaseName) -> Result<PartitionMap, Report> {
         let unknown = || {
