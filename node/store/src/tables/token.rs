@@ -189,7 +189,8 @@ pub async fn change(
                 if answers[place].is_ok()
                     && let Some((mut row, version)) = lock_token(transaction, token).await?
                 {
-                    let (was_used, expired_ms) = (row.used, row.expires_ms);
+                    let was_used = row.used;
+                    let expired_ms = row.expires_ms;
                     if change(&mut row) {
                         changed.push(token_row(database, token, &row, version)?);
                         if row.used != was_used || row.expires_ms < expired_ms {

@@ -339,8 +339,8 @@ impl World {
         Some(())
     }
 
-    /// Returns the state of the moving range after its holder has gone back, with its number of steps, and chooses
-    /// its next holder. Returns `None` if no database has the range any more.
+    /// Returns the state of the moving range after its holder has gone back, with its number of steps, and
+    /// chooses its next holder. Returns `None` if no database has the range any more.
     fn recover_range(&mut self, saved: &Saved, loss: Loss) -> Option<(Rc<Model>, usize)> {
         if loss == Loss::All || saved.handovers == self.handovers {
             self.holder = saved.holder;

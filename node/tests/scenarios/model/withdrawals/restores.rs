@@ -145,7 +145,17 @@ async fn restored_home_revives_no_standby_credential_or_removed_device() {
         assert_removed_again(&run, user).await;
     }
 
-    // The home has lost the revocation, and has repeated no stamp: a new credential works until the next one.
+    // The withdrawal log has ended the home's own logins again.
+    for user in &run.users {
+        for client in user.logins.iter().map(|login| &login.client) {
+            if expected_answer(run.cell(user, client)) == Answer::Refused && client.proof == Proof::Password {
+                let answer = client.attempt(&run.world, 0).await;
+                assert_eq!(answer, Answer::Refused, "{:?}: {client}", user.way);
+            }
+        }
+    }
+
+    // A new credential works until the next revocation.
     let is_logged_out = |user: &&User| user.way == Way::ForcedLogout;
     let user = run.users.iter().find(is_logged_out).unwrap();
     let login = user
