@@ -256,7 +256,10 @@ impl<'a> Subject<'a> {
             .await;
         let connection = Raw::connect(self.port()).await;
         let mut visitor = self
-            .measure(page::operation(op::MAILBOX_INFO), Visitor::on(connection))
+            .measure(
+                page::operation(op::MAILBOX_INFO),
+                Box::pin(Visitor::on(connection)),
+            )
             .await;
         let create = visitor.run(op::CREATE_MAILBOX, READER, token.unwrap());
         assert_eq!(self.measure(page::operation(op::CREATE_MAILBOX), create).await, 0);
