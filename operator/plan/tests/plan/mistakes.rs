@@ -340,6 +340,7 @@ fn a_revision_reaches_other_pods_only_after_its_canary() {
 #[test]
 fn the_only_copy_of_the_storage_key_outlives_the_cluster() {
     let mut world = Table::read().world(false);
+    world.model.cluster.metadata.uid = Some("cluster".to_owned());
     let is_owned = |world: &mut World| {
         world.rest();
         let id = tim_plan::action::ObjectId::new("Secret", "chat-last-working");
