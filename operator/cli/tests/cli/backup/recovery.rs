@@ -25,7 +25,7 @@ fn recovery_key_and_a_backup_restore_a_cluster_whose_key_was_rotated() {
     );
     assert!(!source.folder.path().join("other.key").exists());
     succeeds(&source, "backup chat --to backups/first");
-    succeeds(&source, "rotate storage-key --wait");
+    succeeds(&source, "rotate storage-key --wait --yes");
     let taken = manifest(&source, "backup chat --to backups/second");
     succeeds(&source, "down");
     let ring = std::fs::read(source.folder.path().join(".tim/chat/keys/storage.key")).unwrap();
