@@ -81,7 +81,9 @@ fn stored_files(site: &Site) -> BTreeMap<PathBuf, Vec<u8>> {
             std::fs::read(&file).unwrap(),
         )
     };
-    files(root).into_iter().map(read).collect()
+    // A restore gives the store a new owner, whose record is no attachment.
+    let attachments = files(root).into_iter().filter(|file| *file != root.join("owner"));
+    attachments.map(read).collect()
 }
 
 struct World {
