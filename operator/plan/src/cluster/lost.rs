@@ -35,11 +35,9 @@ fn remedy(observed: &Observed, database: &str) -> String {
 
 pub(super) fn problems(observed: &Observed) -> Vec<Problem> {
     let problem = |cause: &DatabaseCause| {
-        let report = Report::new(&DATABASE_EMPTY, cause.details.clone());
-        Problem::stalling(
-            Area::Databases,
-            report.with_remedy(remedy(observed, &cause.database)),
-        )
+        // A condition's message has no remedy of its own.
+        let detail = format!("{}; {}", cause.details, remedy(observed, &cause.database));
+        Problem::stalling(Area::Databases, Report::new(&DATABASE_EMPTY, detail))
     };
     databases(observed).into_iter().map(problem).collect()
 }
