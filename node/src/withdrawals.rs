@@ -59,7 +59,8 @@ impl Log {
     pub(crate) async fn open(config: &NodeConfig, store: &Store) -> io::Result<Self> {
         let path = directory(&config.node.data_directory, store, &config.node.cluster_id);
         let keys = store.clone();
-        let segments = tokio::task::spawn_blocking(move || Segments::open(keys, path)).await??;
+        let now_ms = clock::wall_ms();
+        let segments = tokio::task::spawn_blocking(move || Segments::open(keys, path, now_ms)).await??;
         let (sender, committed) = mpsc::channel(QUEUED_MAX);
         withdrawals::attach(store, sender);
         Ok(Self {
@@ -78,7 +79,13 @@ impl Log {
         work: impl FnOnce(&mut Segments) -> io::Result<T> + Send + 'static,
     ) -> Result<T, Report> {
         let segments = Arc::clone(&self.segments);
-        let done = tokio::task::spawn_blocking(move || work(&mut segments.lock())).await;
+        let now_ms = clock::wall_ms();
+        let timed = move || {
+            let mut segments = segments.lock();
+            segments.now_ms = now_ms;
+            work(&mut segments)
+        };
+        let done = tokio::task::spawn_blocking(timed).await;
         let done = done.unwrap_or_else(|error| Err(error.into()));
         done.map_err(|error| {
             let observed = format!("the withdrawal log in node.data_directory: {error}");

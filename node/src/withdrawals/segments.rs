@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use tim_backup::LogObject;
 use tim_core::withdrawal::{Coverage, Mark, SegmentId, StreamId};
-use tim_node_runtime::{clock, random};
+use tim_node_runtime::random;
 use tim_store::Store;
 use tim_store::withdrawals::{self, Frame, Item};
 
@@ -42,6 +42,8 @@ pub(super) struct Segments {
     current: Option<SegmentId>,
     /// Whether a write has failed, and no record says so yet.
     has_missed: bool,
+    /// The time of the current call. The node's clock can be replaced for its own thread only.
+    pub(super) now_ms: i64,
 }
 
 /// Returns the segments in a directory.
@@ -65,7 +67,7 @@ pub(super) fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<
 
 impl Segments {
     /// Reads all segments, and begins a new one.
-    pub(super) fn open(store: Store, directory: PathBuf) -> io::Result<Self> {
+    pub(super) fn open(store: Store, directory: PathBuf, now_ms: i64) -> io::Result<Self> {
         fs::create_dir_all(&directory)?;
         let saved = fs::read_to_string(directory.join(STREAM)).ok();
         let stream = match saved.and_then(|text| text.parse().ok()) {
@@ -84,6 +86,7 @@ impl Segments {
             generations: BTreeMap::new(),
             current: None,
             has_missed: false,
+            now_ms,
         };
         for id in list(&segments.directory)? {
             let frames = segments.frames(id)?;
@@ -191,7 +194,7 @@ impl Segments {
     }
 
     fn write(&mut self, mut items: &[Item]) -> io::Result<Vec<Piece>> {
-        let now_ms = clock::wall_ms();
+        let now_ms = self.now_ms;
         let mut pieces = Vec::new();
         loop {
             let mut piece = self.next_piece(now_ms)?;
@@ -248,7 +251,7 @@ impl Segments {
     /// Records that this node's stream is complete, and returns all of its last segment.
     pub(super) fn end(&mut self) -> io::Result<Vec<Piece>> {
         self.append(Vec::new())?;
-        let now_ms = clock::wall_ms();
+        let now_ms = self.now_ms;
         let mut piece = self.next_piece(now_ms)?;
         let end = Mark::End {
             segment: piece.id,

@@ -139,8 +139,8 @@ pub struct RestoreArguments {
     /// Manifests of the new cluster (default: as for tim up)
     #[arg(value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// The original cluster's directory, such as .tim/chat, whose withdrawal log is replayed (default: the one
-    /// with the storage key file)
+    /// The original cluster's directory, such as .tim/chat, whose withdrawal log is replayed (default: the
+    /// one with the storage key file)
     #[arg(long, value_name = "DIR")]
     pub withdrawals_from: Option<PathBuf>,
     /// The cluster to restore; required if the manifests have more than one
