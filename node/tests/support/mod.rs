@@ -351,7 +351,7 @@ impl TestCluster {
         command.args(arguments).arg(place).arg("--config").arg(config);
         let output = command.output().unwrap();
         if output.status.success() {
-            if matches!(arguments[0], "restore" | "clone") {
+            if matches!(arguments.first(), Some(&("restore" | "clone"))) {
                 self.approves_restore
                     .store(true, std::sync::atomic::Ordering::Relaxed);
             }
