@@ -166,12 +166,13 @@ async fn wrong_clock_that_the_node_believes_packs_nothing() {
     for number in 0..20 {
         alice.send_text(&bob, &number.to_string()).await;
     }
+    let history = |status: &Value| status["databases"][0]["history"].clone();
+    let has_scanned = |status: &Value| !history(status).is_null();
+    // A new database has no recorded time before its first job.
+    cluster.until_status(0, "the first scan", has_scanned).await;
     cluster.nodes[0].clock_step.store(40 * 86_400, Ordering::Relaxed);
     cluster.restart(0).await;
-    let history = |status: &Value| status["databases"][0]["history"].clone();
-    cluster
-        .until_status(0, "the end of the scan", |status| !history(status).is_null())
-        .await;
+    cluster.until_status(0, "the second scan", has_scanned).await;
     assert_eq!(history(&cluster.status(0).await)["packed"], 0);
 }
 

@@ -254,6 +254,12 @@ fn halted_plan_stays_halted_in_a_recreated_cluster_with_the_same_layout() {
             world.latest().metadata.owner_references = None;
             world.observed.cluster.status = None;
             world.declare(layout);
+            // Without the status, the plan counts as the first one.
+            assert_eq!(world.settle(), NOTHING);
+            assert_eq!(world.condition("Stalled").contains("TIM-R124"), is_halted);
+            let id = plan(&world.observed).status.layout_plan.unwrap().awaits_approval;
+            let balance = serde_json::from_value(json!({"approvedPlan": id.unwrap()})).unwrap();
+            world.observed.cluster.spec.partitioning.balance = balance;
             assert_eq!(world.settle().is_empty(), is_halted);
             assert_eq!(world.condition("Stalled").contains("TIM-R124"), is_halted);
         }
