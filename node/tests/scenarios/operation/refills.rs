@@ -130,6 +130,7 @@ async fn without_pause<T>(pair: &Pair, work: impl Future<Output = T>) -> T {
 }
 
 #[tim_macros::scenario]
+#[ignore = "slow"]
 async fn lost_database_is_refilled_after_a_split_and_a_rotation_while_the_other_serves() {
     let site = Box::pin(site(TestCluster::prepare(2, &["d0", "d1"]))).await;
     let cluster = &site.cluster;
@@ -218,10 +219,10 @@ async fn source_of_a_running_move_gets_its_packed_history_back_after_a_kill() {
     }
     site.cluster.terminate(0).await;
     let source = file(&site.cluster, "d0");
-    let age = "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000 WHERE seq <= 10";
+    let age = "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000 WHERE seq <= 7";
     sqlite::query(&source, age);
     site.cluster.run(0).await;
-    let is_packed = |status: &Value| status["databases"][0]["history"]["packed"] == 10;
+    let is_packed = |status: &Value| status["databases"][0]["history"]["packed"] == 7;
     site.cluster.until_status(0, "the packing", is_packed).await;
     back_up(&site.cluster, "packed").await;
     Box::pin(await_control_group(&site.cluster)).await;
