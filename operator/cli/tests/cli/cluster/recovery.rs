@@ -126,7 +126,11 @@ fn rewind_is_acknowledged_through_the_resource() {
     });
     expect(&["acknowledge", "chat"], 5, "confirmation");
     expect(&["acknowledge", "chat", "--yes", "--epoch", "1"], 5, "not 1");
-    expect(&["acknowledge", "chat", "--dry-run"], 0, "unconfirmed until");
+    expect(
+        &["acknowledge", "chat", "--dry-run"],
+        0,
+        "lost accounts: 0, unconfirmed (",
+    );
     expect(&["acknowledge", "chat", "--yes"], 0, "acknowledged");
     let after = place.await_status("a confirmed rewind", |status| {
         status["rewind"]["state"] == "confirmed"
