@@ -1,6 +1,7 @@
 //! The arguments of `tim repair` and `tim declare-restore`.
 
 use clap::Args;
+use std::path::PathBuf;
 
 /// `tim repair`.
 #[derive(Debug, Clone, Args)]
@@ -25,7 +26,7 @@ pub struct RepairArguments {
 /// `tim declare-restore`.
 #[derive(Debug, Clone, Args)]
 pub struct DeclareRestoreArguments {
-    /// The restored database's connection string, or - to read it from standard input
-    #[arg(value_name = "DSN")]
-    pub dsn: String,
+    /// File containing the restored database's DSN, or /dev/stdin
+    #[arg(long, value_name = "FILE")]
+    pub dsn_file: PathBuf,
 }

@@ -179,8 +179,8 @@ It reads every row, beside chat. The exit code is 3 if damage remains.")]
     /// Mark a database as restored from a dump, a snapshot or an archive
     #[command(before_help = "\
 Examples
-  tim declare-restore postgres://USER:PASSWORD@HOST:5432/d0
-  tim declare-restore - < d0.dsn       keep the password out of the command line
+  tim declare-restore --dsn-file d0.dsn
+  echo \"$DSN\" | tim declare-restore --dsn-file /dev/stdin
 It connects to the database itself, so the nodes may be stopped. They then report a rewind.")]
     DeclareRestore(DeclareRestoreArguments),
     /// Replace a node and its volume on Kubernetes

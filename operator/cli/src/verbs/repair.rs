@@ -10,7 +10,6 @@ use crate::question::confirm;
 use crate::target::{KubernetesTarget, LocalTarget, Target as _, find_cluster, means_kubernetes};
 use crate::terminal::{Terminal, sanitize};
 use serde_json::Value;
-use std::io::Write as _;
 use std::process::Stdio;
 use tim_catalogue::storage::DAMAGE_FOUND;
 
@@ -94,18 +93,10 @@ pub async fn declare_restore(
     arguments: &DeclareRestoreArguments,
 ) -> Outcome {
     let mut node = Node::of(program::find(terminal, false)?);
-    let input = if arguments.dsn == "-" {
-        Stdio::inherit()
-    } else {
-        let (reader, mut writer) = std::io::pipe().map_err(|error| Failure::unexpected(&error))?;
-        writer
-            .write_all(arguments.dsn.as_bytes())
-            .map_err(|error| Failure::unexpected(&error))?;
-        reader.into()
-    };
     node.command
-        .args(["declare-restore", "--dsn-file=/dev/stdin"])
-        .stdin(input);
+        .args(["declare-restore", "--dsn-file"])
+        .arg(&arguments.dsn_file)
+        .stdin(Stdio::inherit());
     let done = node.run(terminal, global).await?;
     let place = done["declared"].as_str().unwrap_or_default();
     show(terminal, global, &done, &format!("{place}: declared as restored"))

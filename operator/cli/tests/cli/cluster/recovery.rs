@@ -118,9 +118,15 @@ fn rewind_is_acknowledged_through_the_resource() {
         "not the target",
     );
 
-    let dsn = |file: &str| format!("sqlite://{}/.tim/chat/data/{file}", place.folder.path().display());
-    expect(&["declare-restore", &dsn("d9.db")], 1, "nothing was changed");
-    expect(&["declare-restore", &dsn("d0.db")], 0, "declared as restored");
+    let root = place.folder.path();
+    for (file, exit, part) in [
+        ("d9.db", 1, "nothing was changed"),
+        ("d0.db", 0, "declared as restored"),
+    ] {
+        let dsn = format!("sqlite://{}/.tim/chat/data/{file}\n", root.display());
+        std::fs::write(root.join("dsn"), dsn).unwrap();
+        expect(&["declare-restore", "--dsn-file", "dsn"], exit, part);
+    }
     let before = place.await_status("a repaired rewind", |status| {
         status["rewind"]["lostAccounts"] == 0
     });
