@@ -72,6 +72,13 @@ fn refuse(terminal: &Terminal, error: &clap::Error) -> Outcome {
     if let Some(message) = unknown_word(error) {
         return Err(Failure::usage(message));
     }
+    // clap takes a further word of `tim backup` for a subcommand. No other command has both kinds.
+    if error.kind() == ErrorKind::ArgumentConflict
+        && let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand)
+    {
+        let remedy = "tim backup CLUSTER --to PLACE, or a subcommand first, as in tim backup list PLACE";
+        return Err(Failure::usage(format!("unexpected argument \"{word}\"")).remedy(remedy));
+    }
     let text = error.to_string();
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let mut first = lines

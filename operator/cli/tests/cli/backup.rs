@@ -163,6 +163,12 @@ fn running_cluster_is_backed_up_and_restored_under_another_name_and_layout() {
 }
 
 #[test]
+fn place_without_its_option_gets_the_right_form() {
+    let form = "\"backups/monday\". try: tim backup CLUSTER --to PLACE";
+    fails(&Place::empty(), "backup chat backups/monday", 2, form);
+}
+
+#[test]
 fn failed_restore_keeps_up_from_creating_an_empty_cluster() {
     // The first fails before the cluster's name is known, and the second after.
     for manifest in ["missing.yaml", "chat.yaml"] {
