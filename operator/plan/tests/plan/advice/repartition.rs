@@ -164,6 +164,9 @@ fn of_the_cluster() -> Vec<Case<Request>> {
         repaired("TIM-R108", "check the running repartition", |request| {
             request.observed.refusal = Some(("a newer code".into(), "details".into()));
         }),
+        repaired("TIM-S248", "set acceptCommitLoss: true", |request| {
+            request.observed.refusal = Some(("TIM-S248".into(), "database d1: fsync = off".into()));
+        }),
         repaired("TIM-R109", "create the TimCluster", |request| {
             request.observed.cluster = None
         }),
