@@ -92,16 +92,36 @@ async fn check_chat(url: &str, facts: &HashMap<String, String>) {
     }
 }
 
-/// Starts the main scenario's cluster, after `prepare` has run on its manifest, and checks its content.
-fn serve_and_check(release: &Path, prepare: impl FnOnce(&Extracted)) {
+fn restore(fixture: &Extracted) {
+    fixture.lose_cluster();
+    let key = "--storage-key-file lost/chat/keys/storage.key";
+    fixture.run(&format!("backup verify backup {key}"));
+    fixture.run(&format!("restore backup chat.yaml {key}"));
+    // Device files belong to the clients, so a backup has none.
+    let devices = "chat/chat-accounts.d";
+    std::fs::rename(
+        fixture.path("lost").join(devices),
+        fixture.path(".tim").join(devices),
+    )
+    .unwrap();
+}
+
+/// Starts the main scenario's cluster, or its restored backup, and checks its content.
+fn serve_and_check(release: &Path, is_restored: bool) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let extracted = Extracted::new(release, "sqlite");
     let Extracted { place, facts, .. } = &extracted;
     let received = Arc::<Mutex<String>>::default();
     write_manifest(place, &runtime.block_on(serve_webhook(Arc::clone(&received))));
-    prepare(&extracted);
+    if is_restored {
+        restore(&extracted);
+    }
     let port = tim_test_support::free_port().unwrap().to_string();
     let _up = place.start(&["up", "chat.yaml", "--port", &port]);
+    if is_restored {
+        extracted.accept_restore();
+        extracted.run("takeover chat --yes");
+    }
     let node = &place.await_healthy(1)["nodes"][0];
     let url = node["clientUrl"].as_str().unwrap();
     let chat = async { tokio::time::timeout(WAIT_TIMEOUT, check_chat(url, facts)).await };
@@ -129,7 +149,7 @@ fn serve_and_check(release: &Path, prepare: impl FnOnce(&Extracted)) {
 fn released_data_directory_starts_and_serves_its_content() {
     ensure_node_program();
     for release in fixture::releases_from(1).unwrap() {
-        serve_and_check(&release, |_| {});
+        serve_and_check(&release, false);
     }
 }
 
@@ -138,19 +158,7 @@ fn released_data_directory_starts_and_serves_its_content() {
 fn released_backup_restores_and_serves_its_content() {
     ensure_node_program();
     for release in fixture::releases_from(3).unwrap() {
-        serve_and_check(&release, |fixture| {
-            fixture.lose_cluster();
-            let key = "--storage-key-file lost/chat/keys/storage.key";
-            fixture.run(&format!("backup verify backup {key}"));
-            fixture.run(&format!("restore backup chat.yaml {key}"));
-            // Device files belong to the clients, so a backup has none.
-            let devices = "chat/chat-accounts.d";
-            std::fs::rename(
-                fixture.path("lost").join(devices),
-                fixture.path(".tim").join(devices),
-            )
-            .unwrap();
-        });
+        serve_and_check(&release, true);
     }
 }
 

@@ -35,6 +35,15 @@ impl Extracted {
         }
     }
 
+    /// Admits clients to a restored cluster that is starting. No withdrawal log covers a release's backup.
+    pub(super) fn accept_restore(&self) {
+        self.place
+            .await_status("a rewind that takes an acknowledgement", |status| {
+                status["nodes"][0]["state"] == "serving" && status["rewind"]["state"].is_string()
+            });
+        self.run("acknowledge chat --yes --timeout=1h");
+    }
+
     /// Extracts an archive, and moves its clusters to ports that no other test uses.
     pub(super) fn new(release: &Path, archive: &str) -> Self {
         let place = Place::empty();

@@ -6,20 +6,25 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use tim_test_support::fixture;
 
+/// Edits `config.inline` of the TimCluster, which is the manifest's first document.
+fn edit_inline(fixture: &Extracted, edit: impl FnOnce(&mut Value)) {
+    let text = std::fs::read_to_string(fixture.place.file()).unwrap();
+    let (cluster, secrets) = text.split_at(text.find("\n---\n").unwrap_or(text.len()));
+    let mut cluster: Value = serde_json::from_str(cluster).unwrap();
+    edit(&mut cluster["spec"]["config"]["inline"]);
+    std::fs::write(fixture.place.file(), format!("{cluster}{secrets}")).unwrap();
+}
+
 fn write_manifest(fixture: &Extracted, inline: &Value) {
-    let mut manifest: Value = serde_json::from_slice(&std::fs::read(fixture.place.file()).unwrap()).unwrap();
-    manifest["spec"]["config"]["inline"] = inline.clone();
-    std::fs::write(fixture.place.file(), manifest.to_string()).unwrap();
+    edit_inline(fixture, |present| present.clone_from(inline));
 }
 
 /// The releases derived their IDs, which a new cluster does only if its manifest says so.
 fn derive_ids(fixture: &Extracted) {
-    let mut manifest: Value = serde_json::from_slice(&std::fs::read(fixture.place.file()).unwrap()).unwrap();
-    manifest["spec"]["config"]["inline"]["accounts"]["ids"] = "derived".into();
-    std::fs::write(fixture.place.file(), manifest.to_string()).unwrap();
+    edit_inline(fixture, |inline| inline["accounts"]["ids"] = "derived".into());
 }
 
-fn start(fixture: &Extracted) -> Running {
+fn start(fixture: &Extracted, is_restored: bool) -> Running {
     let up = fixture.start(&format!(
         "up chat.yaml --port {}",
         tim_test_support::free_port().unwrap()
@@ -27,6 +32,9 @@ fn start(fixture: &Extracted) -> Running {
     await_that("the data directory exists", || {
         fixture.path(".tim/chat/nodes").is_dir()
     });
+    if is_restored {
+        fixture.accept_restore();
+    }
     fixture.place.await_healthy(1);
     up
 }
@@ -86,7 +94,7 @@ fn released_tenant_export_imports_whole() {
         fixture.lose_cluster();
         write_manifest(&fixture, &json!({"tenants": {"enabled": true}}));
         derive_ids(&fixture);
-        let _up = start(&fixture);
+        let _up = start(&fixture, false);
         fixture.run("bulk-import export/records.jsonl");
         fixture.run("tenants export shop again");
         assert_eq!(records(&fixture, "again"), records(&fixture, "export"));
@@ -105,7 +113,7 @@ fn released_views_of_format_3_are_stored_and_import_whole() {
                 fixture.lose_cluster();
                 derive_ids(&fixture);
             }
-            let _up = start(&fixture);
+            let _up = start(&fixture, false);
             if is_imported {
                 fixture.run("bulk-import export/records.jsonl");
             }
@@ -136,7 +144,7 @@ fn released_backup_keeps_its_settings_and_reports() {
             &json!({"accounts": {"self_deletion": false}, "tenants": tenants}),
         );
         fixture.run(restore);
-        let _up = start(&fixture);
+        let _up = start(&fixture, true);
         let reports = fixture.run("reports list --output json");
         assert!(reports.contains("third time today"), "{reports}");
     }
@@ -156,7 +164,7 @@ fn released_export_of_format_4_imports_and_equals_the_restored_backup() {
             } else {
                 fixture.run("restore backup chat.yaml --storage-key-file lost/chat/keys/storage.key");
             }
-            let _up = start(&fixture);
+            let _up = start(&fixture, !is_imported);
             if is_imported {
                 fixture.run("bulk-import export/records.jsonl");
             }
