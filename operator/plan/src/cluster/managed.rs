@@ -288,7 +288,7 @@ impl Facts<'_> {
                     &DATABASE_MISSING,
                     format!("{object} is missing, and may have held data"),
                 )
-                .with_remedy("put the file back, or run tim refill CLUSTER DATABASE"),
+                .with_remedy("put the file back, or create an empty one and run tim refill CLUSTER DATABASE"),
             ),
             Presence::Missing => Some(Report::new(
                 &DATABASE_MISSING,
