@@ -39,7 +39,11 @@ impl Extracted {
     pub(super) fn accept_restore(&self) {
         self.place
             .await_status("a rewind that takes an acknowledgement", |status| {
-                status["nodes"][0]["state"] == "serving" && status["rewind"]["state"].is_string()
+                let rewind = &status["rewind"];
+                let is_closed = rewind["message"]
+                    .to_string()
+                    .contains("wait for the withdrawal log");
+                status["nodes"][0]["state"] == "serving" && (is_closed || rewind["lostAccounts"].is_number())
             });
         self.run("acknowledge chat --yes --timeout=1h");
     }
