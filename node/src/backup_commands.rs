@@ -1,7 +1,7 @@
 //! `tim-node backup`, `list-backups`, `verify-backup` and `restore`. They use the databases directly, and
 //! need no running node.
 
-use crate::start::{account_rules, guessed_map, protections, telemetry_settings};
+use crate::derived::{account_rules, guessed_map, protections, telemetry_settings};
 use crate::withdrawals::import;
 use crate::{backup, storage_key};
 use anyhow::Context as _;

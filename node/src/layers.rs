@@ -28,7 +28,7 @@ pub(crate) struct Layers {
     pub(crate) webhooks: Arc<Webhooks>,
     pub(crate) retention_scans: Arc<ScanStats>,
     pub(crate) packing: Arc<Tallies>,
-    pub(crate) withdrawals: crate::withdrawals::Log,
+    pub(crate) withdrawals: crate::withdrawal_log::Log,
     pub(crate) config_hash: String,
     /// Whether all nodes have been seen to run with this one's protecting settings.
     pub(crate) settings_agreed: Arc<AtomicBool>,

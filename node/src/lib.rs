@@ -16,6 +16,7 @@ mod capacity;
 mod clone_command;
 mod command_line;
 mod data_centers;
+mod derived;
 mod drain;
 mod drain_request;
 mod feature_level;
@@ -46,12 +47,14 @@ mod storage_key;
 mod tasks;
 mod traffic;
 mod watchers;
+mod withdrawal_log;
 mod withdrawals;
 
 pub use capacity::SystemLimits;
 pub use command_line::main;
+pub use derived::telemetry_settings;
 pub use reload::ConfigSource;
-pub use start::{Environment, Node, telemetry_settings};
+pub use start::{Environment, Node};
 pub use tasks::declared as declared_tasks;
 
 /// Returns the OpenAPI description of the admin API, which every node serves at `/api/v1/openapi.json`.

@@ -1,8 +1,9 @@
 //! Runs a node as a process: the Tokio runtime, global telemetry and signals.
 
 use crate::capacity::SystemLimits;
+use crate::derived::telemetry_settings;
 use crate::reload::ConfigSource;
-use crate::start::{Environment, Node, telemetry_settings};
+use crate::start::{Environment, Node};
 use anyhow::Context;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 //! Only its outcome is kept here. Its progress is in the database, so any node can continue it.
 
 use crate::backup_commands::{LEASE_TIMEOUT, limits, store_config};
+use crate::derived::{account_rules, protections};
 use crate::layers::Layers;
-use crate::start::{account_rules, protections};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! `tim-node repair` and `declare-restore`. They use the databases directly, and need no running node.
 
 use crate::backup_commands::{Output, dsns, limits, store_config};
-use crate::start::telemetry_settings;
+use crate::derived::telemetry_settings;
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;

@@ -6,15 +6,11 @@
 //! available.
 
 mod build;
-mod derived;
 mod ready;
 mod restored_volume;
 mod secrets;
 mod sockets;
 mod tasks;
-
-pub use derived::telemetry_settings;
-pub(crate) use derived::{account_rules, guessed_map, protections};
 
 use crate::admin_port::{self, Probes};
 use crate::capacity::SystemLimits;

@@ -1,30 +1,21 @@
-//! The node's copy of the withdrawal log, which lets withdrawals of access and erasures outlive a rewind; see
+//! Writes, copies and replays the log that lets withdrawals of access and erasures outlive a rewind; see
 //! `docs/design/withdrawal-log.md`.
 
 pub(crate) mod bucket;
 pub(crate) mod import;
 pub(crate) mod peers;
 pub(crate) mod replay;
-mod segments;
 
 use crate::layers::Layers;
-use segments::Segments;
-use std::io;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use crate::withdrawal_log::segments::Segments;
 use std::time::Duration;
-use tim_catalogue::{Report, storage};
-use tim_config::NodeConfig;
+use tim_catalogue::Report;
 use tim_core::id::Slot;
 use tim_core::withdrawal::{Mark, StreamId};
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect};
-use tim_store::Store;
-use tim_store::withdrawals::{self, Committed, Item};
-use tokio::sync::{Mutex, mpsc, watch};
+use tim_store::withdrawals::{Committed, Item};
 
-/// The most commits that wait for the log. Further ones wait for room.
-const QUEUED_MAX: usize = 4_096;
 /// The most commits that share one write.
 const BATCH_MAX: usize = 256;
 /// The largest size of a copy. The oldest segments are deleted beyond it.
@@ -35,64 +26,6 @@ const AGE_MAX_MS: i64 = 90 * 86_400_000;
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a stopping node tries to copy its last records.
 const CLOSE_LIMIT: Duration = Duration::from_secs(3);
-
-pub(crate) struct Log {
-    stream: StreamId,
-    /// Only blocking threads lock it.
-    segments: Arc<parking_lot::Mutex<Segments>>,
-    committed: Mutex<mpsc::Receiver<Committed>>,
-    contacts: peers::Contacts,
-    bucket: bucket::State,
-    /// Whether the node knows its map and its data centre, which a replay needs.
-    may_replay: watch::Sender<bool>,
-}
-
-/// Returns the directory of a cluster's log on a volume.
-fn directory(volume: &Path, store: &Store, cluster: &str) -> PathBuf {
-    volume
-        .join("withdrawals")
-        .join(withdrawals::log_name(store, cluster))
-}
-
-impl Log {
-    /// Reads the log on the node's volume, and makes the store send its withdrawals there.
-    pub(crate) async fn open(config: &NodeConfig, store: &Store) -> io::Result<Self> {
-        let path = directory(&config.node.data_directory, store, &config.node.cluster_id);
-        let keys = store.clone();
-        let now_ms = clock::wall_ms();
-        let segments = tokio::task::spawn_blocking(move || Segments::open(keys, path, now_ms)).await??;
-        let (sender, committed) = mpsc::channel(QUEUED_MAX);
-        withdrawals::attach(store, sender);
-        Ok(Self {
-            stream: segments.stream,
-            segments: Arc::new(parking_lot::Mutex::new(segments)),
-            committed: Mutex::new(committed),
-            contacts: peers::Contacts::default(),
-            bucket: bucket::State::default(),
-            may_replay: watch::Sender::new(false),
-        })
-    }
-
-    /// Runs file operations on a blocking thread.
-    async fn with<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut Segments) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, Report> {
-        let segments = Arc::clone(&self.segments);
-        let now_ms = clock::wall_ms();
-        let timed = move || {
-            let mut segments = segments.lock();
-            segments.now_ms = now_ms;
-            work(&mut segments)
-        };
-        let done = tokio::task::spawn_blocking(timed).await;
-        let done = done.unwrap_or_else(|error| Err(error.into()));
-        done.map_err(|error| {
-            let observed = format!("the withdrawal log in node.data_directory: {error}");
-            Report::new(&storage::WITHDRAWAL_LOG_UNWRITABLE, observed)
-        })
-    }
-}
 
 /// Writes records to the volume, and then to the peers.
 #[tim_macros::boxed]

@@ -1,15 +1,15 @@
 //! Builds and connects a node's components.
 
-use super::derived::{account_rules, config_hash, cursor_sets, engine_shards, guessed_map, id_schemes};
 use super::restored_volume::discard_earlier_state;
 use super::secrets::{federation_identity, secrets};
 use super::tasks::{Running, run_tasks};
 use crate::capacity::SystemLimits;
+use crate::derived::{account_rules, config_hash, cursor_sets, engine_shards, guessed_map, id_schemes};
 use crate::drain;
 use crate::layers::Layers;
 use crate::repartition;
 use crate::storage_key::Rotation;
-use crate::withdrawals::Log;
+use crate::withdrawal_log::Log;
 use anyhow::Context;
 use arc_swap::ArcSwap;
 use std::net::SocketAddr;
@@ -324,7 +324,7 @@ fn databases(
     settings_agreed: Arc<AtomicBool>,
 ) -> anyhow::Result<Arc<Databases>> {
     let databases = Databases::new(store(config, keys), guessed_map(config)?, Arc::clone(health));
-    let rule = crate::recorded_settings::deferred(super::derived::protections(config), settings_agreed);
+    let rule = crate::recorded_settings::deferred(crate::derived::protections(config), settings_agreed);
     migration::protect(databases.store(), rule);
     let grace_seconds = config.storage.retention.clock_grace_seconds;
     let databases = databases.with_clock_grace(grace_seconds, &config.node.data_directory);

@@ -1,13 +1,12 @@
 //! Keeps a copy of the withdrawal log beside the backups. No withdrawal waits for it.
 
-use super::segments::Piece;
 use crate::layers::Layers;
+use crate::withdrawal_log::segments::Piece;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_backup::{LogCopy, LogObject};
 use tim_catalogue::{Report, storage};
 use tim_store::withdrawals;
-use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 /// How often new records of this node are uploaded.
@@ -17,10 +16,6 @@ const COMPARE_INTERVAL: Duration = Duration::from_mins(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// The limit of one comparison. The next one continues it.
 const EXCHANGE_LIMIT: Duration = Duration::from_mins(1);
-
-/// Held during a comparison.
-#[derive(Default)]
-pub(super) struct State(Mutex<()>);
 
 /// Uploads this node's new records, and reports a failure as advice. Never returns.
 #[tim_macros::boxed]
@@ -71,7 +66,7 @@ pub(super) async fn exchange(node: &Layers) -> Result<(), Report> {
         return Ok(());
     }
     let log = &node.withdrawals;
-    let _alone = log.bucket.0.lock().await;
+    let _alone = log.bucket.lock().await;
     let name = withdrawals::log_name(node.databases.store(), &node.config.node.cluster_id);
     let copy = LogCopy::open(&config, &name)?;
     let stored = copy.list().await?;

@@ -1,6 +1,6 @@
 //! Gives a restored cluster the withdrawal log of the cluster that was backed up. It only reads that log.
 
-use super::{directory, segments};
+use crate::withdrawal_log::{directory, segments};
 use std::io;
 use std::path::{Path, PathBuf};
 use tim_backup::LogCopy;

@@ -1,9 +1,10 @@
 //! Gives every node a copy of every stream. A node pushes each record before it acknowledges the withdrawal,
 //! and pulls what it has missed.
 
-use super::segments::{Piece, Segments};
 use super::{append, end_streams};
 use crate::layers::Layers;
+use crate::withdrawal_log::Contact;
+use crate::withdrawal_log::segments::{Piece, Segments};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,24 +30,6 @@ const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 const REPAIR_INTERVAL: Duration = Duration::from_secs(10);
 /// After this time without its node, a stream counts as ended with a gap.
 const ABSENCE_MAX: Duration = Duration::from_mins(10);
-
-/// The peers whose streams this node has copied in full.
-#[derive(Default)]
-pub(super) struct Contacts(parking_lot::Mutex<BTreeMap<NodeName, Contact>>);
-
-#[derive(Clone)]
-struct Contact {
-    member: Member,
-    /// `None` for a node of an earlier release, which logs nothing.
-    stream: Option<StreamId>,
-    pulled: Instant,
-}
-
-impl Contacts {
-    fn all(&self) -> BTreeMap<NodeName, Contact> {
-        self.0.lock().clone()
-    }
-}
 
 /// The result of [`pull_all`].
 pub(super) struct Pulled {

@@ -30,6 +30,7 @@ pub(crate) mod key_state;
 pub mod keys;
 pub(crate) mod large_reads;
 pub(crate) mod latency;
+pub(crate) mod listed;
 pub(crate) mod log;
 pub(crate) mod lookup;
 pub(crate) mod meter;

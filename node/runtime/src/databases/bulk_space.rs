@@ -1,7 +1,7 @@
 //! Keeps the jobs that write in bulk from taking the last space of a disk that serves chat.
 //!
-//! A node's jobs share one [`Reserve`] per database. When any statement finds that disk full, the node releases
-//! the reserve for chat, and the jobs wait until a new one fits.
+//! A node's jobs share one [`Reserve`] per database. When any statement finds that disk full, the node
+//! releases the reserve for chat, and the jobs wait until a new one fits.
 
 use super::Databases;
 use std::collections::BTreeMap;

@@ -16,8 +16,12 @@ use tim_core::withdrawal::ConversationWithdrawal;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::sql::error::StoreError;
+use crate::sql::listed::Listed;
 use crate::sql::store::Shared;
 use crate::sql::transaction::Transaction;
+
+/// The ID that places the bots' webhooks. The journal records a change under it, like that of an account.
+pub const BOT_WEBHOOKS_ID: &[u8] = b"bot webhooks";
 
 tokio::task_local! {
     static REPLAY: ();
@@ -62,7 +66,7 @@ pub enum Withdrawal {
     Deletion(Deleted),
     /// The erasure of a deleted account from one conversation. Without an entry of its list, the whole
     /// conversation was removed.
-    Traces(Deleted, ConversationId, Option<crate::Listed>),
+    Traces(Deleted, ConversationId, Option<Listed>),
     Conversation(Box<ConversationWithdrawal>),
     /// An account has cleared or hidden a conversation whose newest entry had this timestamp.
     Concealed {
@@ -117,7 +121,7 @@ impl Withdrawal {
             Self::Conversation(record) => placement::slot(&record.conversation.0),
             Self::Token { slot, .. } => *slot,
             Self::Code { list, .. } => placement::slot(list),
-            Self::BotWebhook(..) => placement::slot(crate::token::BOT_WEBHOOKS_ID),
+            Self::BotWebhook(..) => placement::slot(BOT_WEBHOOKS_ID),
             Self::Mailbox(id) => placement::slot(&id.0),
         }
     }

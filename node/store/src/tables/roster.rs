@@ -7,7 +7,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use serde::{Deserialize, Serialize};
-use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, RoomId, Slot};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Slot};
 use tim_core::placement;
 
 use crate::sql::admit::{Admitted, admit_rows_text};
@@ -16,6 +16,7 @@ use crate::sql::entity::{self, ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+pub use crate::sql::listed::Listed;
 use crate::sql::model::Model;
 use crate::sql::param::params;
 use crate::sql::queries::Query;
@@ -30,14 +31,6 @@ use crate::tables::owed::{self, Subject};
 pub struct ListedConversation {
     pub conversation: ConversationId,
     pub what: Listed,
-}
-
-/// The kind of a listed conversation.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Listed {
-    /// A direct conversation with this account.
-    Direct(AccountId),
-    Room(RoomId),
 }
 
 /// A conversation to add to an account's list.

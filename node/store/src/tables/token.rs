@@ -23,10 +23,11 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::sql::withdrawal::Withdrawal;
 
+pub use crate::sql::withdrawal::BOT_WEBHOOKS_ID;
 pub use borrowed::{
     Counter, CreationRecord, change_or_create, count_up, creation_record, put_creation_record,
 };
-pub use lists::{BOT_WEBHOOKS_ID, BotWebhook, change_items, invitation_codes_id, list_items};
+pub use lists::{BotWebhook, change_items, invitation_codes_id, list_items};
 
 /// Returns the cell that holds a token's encrypted owner.
 fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {

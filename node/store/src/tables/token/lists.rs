@@ -26,9 +26,6 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::sql::withdrawal::Withdrawal;
 
-/// The ID that places the webhooks. The journal records a change under it, like that of an account.
-pub const BOT_WEBHOOKS_ID: &[u8] = b"bot webhooks";
-
 /// Returns the ID that places a tenant's codes, or with `None` the cluster's.
 #[must_use]
 pub fn invitation_codes_id(tenant: Option<&Tenant>) -> Vec<u8> {

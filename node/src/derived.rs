@@ -13,7 +13,7 @@ use tim_telemetry::Settings;
 use tim_wire::IdScheme;
 
 /// The number of engine shards. A DSN that cannot be read yet counts as a database server.
-pub(super) fn engine_shards(config: &NodeConfig) -> usize {
+pub(crate) fn engine_shards(config: &NodeConfig) -> usize {
     let is_sqlite = |name: &String| {
         let dsn = tim_config::text::read(&config.storage.dsn_directory.join(name));
         dsn.is_ok_and(|dsn| dsn.trim_start().starts_with("sqlite:"))
@@ -46,7 +46,7 @@ pub(crate) fn account_rules(config: &NodeConfig, keys: &StorageKeys) -> Vec<Vec<
 }
 
 /// Returns a scheme for each of [`NodeConfig::id_formats`]. `key` is [`StorageKeys::login_names`].
-pub(super) fn id_schemes(config: &NodeConfig, key: [u8; 16]) -> Vec<IdScheme> {
+pub(crate) fn id_schemes(config: &NodeConfig, key: [u8; 16]) -> Vec<IdScheme> {
     let accounts = &config.accounts;
     let scheme = match (accounts.seed, accounts.mask_seed.as_str()) {
         (0, "") => IdScheme::default(),
@@ -72,7 +72,7 @@ pub(crate) fn protections(config: &NodeConfig) -> tim_store::store::Protections 
 }
 
 /// Returns the device classes that share a cursor.
-pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
+pub(crate) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
     match sessions.cursors {
         Cursors::PerAccount => CursorSets::one_for_all(),
         Cursors::PerDeviceClass | Cursors::PerDevice => CursorSets::shared(&sessions.shared_cursors),
@@ -80,7 +80,7 @@ pub(super) fn cursor_sets(sessions: &tim_config::Sessions) -> CursorSets {
 }
 
 /// Returns a hash that identifies the effective configuration.
-pub(super) fn config_hash(config: &NodeConfig) -> String {
+pub(crate) fn config_hash(config: &NodeConfig) -> String {
     let text = toml::to_string(config).unwrap_or_default();
     hex::encode(Sha256::digest(text.as_bytes()))
 }

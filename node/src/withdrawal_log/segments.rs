@@ -19,10 +19,10 @@ const STREAM: &str = "stream";
 
 /// The frames of a segment from an offset on.
 #[derive(Debug, Clone)]
-pub(super) struct Piece {
-    pub(super) id: SegmentId,
-    pub(super) offset: u64,
-    pub(super) frames: Vec<u8>,
+pub(crate) struct Piece {
+    pub(crate) id: SegmentId,
+    pub(crate) offset: u64,
+    pub(crate) frames: Vec<u8>,
 }
 
 impl Piece {
@@ -31,11 +31,11 @@ impl Piece {
     }
 }
 
-pub(super) struct Segments {
+pub(crate) struct Segments {
     store: Store,
     directory: PathBuf,
-    pub(super) stream: StreamId,
-    pub(super) coverage: Coverage,
+    pub(crate) stream: StreamId,
+    pub(crate) coverage: Coverage,
     /// The oldest generation of the storage key in each segment.
     generations: BTreeMap<SegmentId, u32>,
     /// The segment that this process appends to.
@@ -43,11 +43,11 @@ pub(super) struct Segments {
     /// Whether a write has failed, and no record says so yet.
     has_missed: bool,
     /// The time of the current call. The node's clock can be replaced for its own thread only.
-    pub(super) now_ms: i64,
+    pub(crate) now_ms: i64,
 }
 
 /// Returns the segments in a directory.
-pub(super) fn list(directory: &Path) -> io::Result<Vec<SegmentId>> {
+pub(crate) fn list(directory: &Path) -> io::Result<Vec<SegmentId>> {
     let mut ids = Vec::new();
     for entry in fs::read_dir(directory)? {
         ids.extend(entry?.file_name().to_str().and_then(SegmentId::parse));
@@ -56,7 +56,7 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<SegmentId>> {
 }
 
 /// Replaces a file in one step.
-pub(super) fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = directory.join(format!("{name}.new"));
     let mut file = File::create(&temporary)?;
     file.write_all(bytes)?;
@@ -67,7 +67,7 @@ pub(super) fn replace(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<
 
 impl Segments {
     /// Reads all segments, and begins a new one.
-    pub(super) fn open(store: Store, directory: PathBuf, now_ms: i64) -> io::Result<Self> {
+    pub(crate) fn open(store: Store, directory: PathBuf, now_ms: i64) -> io::Result<Self> {
         fs::create_dir_all(&directory)?;
         let saved = fs::read_to_string(directory.join(STREAM)).ok();
         let stream = match saved.and_then(|text| text.parse().ok()) {
@@ -101,7 +101,7 @@ impl Segments {
         self.directory.join(id.name())
     }
 
-    pub(super) fn frames(&self, id: SegmentId) -> io::Result<Vec<Frame>> {
+    pub(crate) fn frames(&self, id: SegmentId) -> io::Result<Vec<Frame>> {
         Ok(withdrawals::decode(
             &self.store,
             (id, 0),
@@ -122,7 +122,7 @@ impl Segments {
     }
 
     /// Returns the state of each segment.
-    pub(super) fn objects(&self) -> Vec<LogObject> {
+    pub(crate) fn objects(&self) -> Vec<LogObject> {
         let object = |(id, generation): (&SegmentId, &u32)| LogObject {
             id: *id,
             length: self.coverage.length(*id),
@@ -132,14 +132,14 @@ impl Segments {
     }
 
     /// Returns a segment's frames from an offset on.
-    pub(super) fn read(&self, id: SegmentId, offset: u64) -> io::Result<Piece> {
+    pub(crate) fn read(&self, id: SegmentId, offset: u64) -> io::Result<Piece> {
         let mut frames = vec![0; self.coverage.length(id).saturating_sub(offset) as usize];
         File::open(self.path(id))?.read_exact_at(&mut frames, offset)?;
         Ok(Piece { id, offset, frames })
     }
 
     /// Stores the valid frames that continue a segment. Returns false if earlier ones are missing.
-    pub(super) fn add(&mut self, piece: &Piece) -> io::Result<bool> {
+    pub(crate) fn add(&mut self, piece: &Piece) -> io::Result<bool> {
         let id = piece.id;
         if self.coverage.is_trimmed(id) {
             return Ok(true);
@@ -173,12 +173,12 @@ impl Segments {
     }
 
     /// Returns whether the log must say that this node is running, or has missed a record.
-    pub(super) fn needs_mark(&self) -> bool {
+    pub(crate) fn needs_mark(&self) -> bool {
         self.has_missed || self.current.is_none_or(|id| self.coverage.has_ended(id))
     }
 
     /// Appends records to this node's stream, and returns the new frames.
-    pub(super) fn append(&mut self, mut items: Vec<Item>) -> io::Result<Vec<Piece>> {
+    pub(crate) fn append(&mut self, mut items: Vec<Item>) -> io::Result<Vec<Piece>> {
         let has_withdrawals = items.iter().any(|item| matches!(item, Item::Withdrawal(_)));
         // A trimming may delete the current segment.
         if items
@@ -249,7 +249,7 @@ impl Segments {
     }
 
     /// Records that this node's stream is complete, and returns all of its last segment.
-    pub(super) fn end(&mut self) -> io::Result<Vec<Piece>> {
+    pub(crate) fn end(&mut self) -> io::Result<Vec<Piece>> {
         self.append(Vec::new())?;
         let now_ms = self.now_ms;
         let mut piece = self.next_piece(now_ms)?;
@@ -264,7 +264,7 @@ impl Segments {
     }
 
     /// Encrypts the segments that have an older storage key with the active one.
-    pub(super) fn reencrypt(&mut self) -> io::Result<()> {
+    pub(crate) fn reencrypt(&mut self) -> io::Result<()> {
         let active = withdrawals::key_generation(&self.store);
         for object in self
             .objects()

@@ -1,0 +1,99 @@
+//! The node's copy of the withdrawal log. [`crate::withdrawals`] writes, copies and replays it.
+
+pub(crate) mod segments;
+
+use segments::Segments;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tim_catalogue::{Report, storage};
+use tim_cluster::membership::Member;
+use tim_config::NodeConfig;
+use tim_core::id::NodeName;
+use tim_core::withdrawal::StreamId;
+use tim_node_runtime::clock;
+use tim_store::Store;
+use tim_store::withdrawals::{self, Committed};
+use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::Instant;
+
+/// The most commits that wait for the log. Further ones wait for room.
+const QUEUED_MAX: usize = 4_096;
+
+pub(crate) struct Log {
+    pub(crate) stream: StreamId,
+    /// Only blocking threads lock it.
+    segments: Arc<parking_lot::Mutex<Segments>>,
+    pub(crate) committed: Mutex<mpsc::Receiver<Committed>>,
+    pub(crate) contacts: Contacts,
+    /// Held during a comparison with the copy beside the backups.
+    pub(crate) bucket: Mutex<()>,
+    /// Whether the node knows its map and its data centre, which a replay needs.
+    pub(crate) may_replay: watch::Sender<bool>,
+}
+
+/// Returns the directory of a cluster's log on a volume.
+pub(crate) fn directory(volume: &Path, store: &Store, cluster: &str) -> PathBuf {
+    volume
+        .join("withdrawals")
+        .join(withdrawals::log_name(store, cluster))
+}
+
+impl Log {
+    /// Reads the log on the node's volume, and makes the store send its withdrawals there.
+    pub(crate) async fn open(config: &NodeConfig, store: &Store) -> io::Result<Self> {
+        let path = directory(&config.node.data_directory, store, &config.node.cluster_id);
+        let keys = store.clone();
+        let now_ms = clock::wall_ms();
+        let segments = tokio::task::spawn_blocking(move || Segments::open(keys, path, now_ms)).await??;
+        let (sender, committed) = mpsc::channel(QUEUED_MAX);
+        withdrawals::attach(store, sender);
+        Ok(Self {
+            stream: segments.stream,
+            segments: Arc::new(parking_lot::Mutex::new(segments)),
+            committed: Mutex::new(committed),
+            contacts: Contacts::default(),
+            bucket: Mutex::new(()),
+            may_replay: watch::Sender::new(false),
+        })
+    }
+
+    /// Runs file operations on a blocking thread.
+    pub(crate) async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Segments) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Report> {
+        let segments = Arc::clone(&self.segments);
+        let now_ms = clock::wall_ms();
+        let timed = move || {
+            let mut segments = segments.lock();
+            segments.now_ms = now_ms;
+            work(&mut segments)
+        };
+        let done = tokio::task::spawn_blocking(timed).await;
+        let done = done.unwrap_or_else(|error| Err(error.into()));
+        done.map_err(|error| {
+            let observed = format!("the withdrawal log in node.data_directory: {error}");
+            Report::new(&storage::WITHDRAWAL_LOG_UNWRITABLE, observed)
+        })
+    }
+}
+
+/// The peers whose streams this node has copied in full.
+#[derive(Default)]
+pub(crate) struct Contacts(pub(crate) parking_lot::Mutex<BTreeMap<NodeName, Contact>>);
+
+#[derive(Clone)]
+pub(crate) struct Contact {
+    pub(crate) member: Member,
+    /// `None` for a node of an earlier release, which logs nothing.
+    pub(crate) stream: Option<StreamId>,
+    pub(crate) pulled: Instant,
+}
+
+impl Contacts {
+    pub(crate) fn all(&self) -> BTreeMap<NodeName, Contact> {
+        self.0.lock().clone()
+    }
+}
