@@ -209,7 +209,7 @@ mod tests {
         pages.extend(folder.map(|entry| entry.unwrap().path()));
         let mut commands = 0;
         for page in pages {
-            let text = std::fs::read_to_string(&page).unwrap();
+            let text = std::fs::read_to_string(&page).unwrap().replace("\\\n", "");
             let blocks = text.split("```sh\n").skip(1);
             let lines = blocks.flat_map(|block| block.split("```").next().unwrap_or_default().lines());
             for line in lines {
