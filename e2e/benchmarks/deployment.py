@@ -121,7 +121,8 @@ def manifest(shape: Shape, dsns: list[str]) -> str:
     }
     for section, keys in shape.config.items():
         config[section] = config.get(section, {}) | keys
-    spec: Figures = {"replicas": shape.nodes, "config": {"inline": config}}
+    # Each benchmark decides which nodes its clients use.
+    spec: Figures = {"replicas": shape.nodes, "rebalance": {"enabled": False}, "config": {"inline": config}}
     if dsns:
         spec["databases"] = [{"name": name, "dsnSecretRef": {"name": name}} for name in names]
         spec["partitioning"] = {"layout": layout}
