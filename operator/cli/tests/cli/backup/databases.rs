@@ -1,6 +1,6 @@
 //! Managed databases that a restore adds, and a lost one that is refilled.
 
-use super::{fails, succeeds};
+use super::{fails, manifest, succeeds};
 use crate::common::{Place, Running, await_that, ensure_node_program};
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -10,11 +10,11 @@ const ACCOUNTS: u32 = 400;
 
 fn with_databases(managed: &Value) -> Place {
     let place = Place::empty();
-    let manifest = json!({
+    let cluster = json!({
         "apiVersion": "timcluster.io/v1alpha1", "kind": "TimCluster", "metadata": {"name": "chat"},
         "spec": {"replicas": 1, "managedDatabases": managed},
     });
-    std::fs::write(place.file(), manifest.to_string()).unwrap();
+    std::fs::write(place.file(), cluster.to_string()).unwrap();
     place
 }
 
@@ -75,6 +75,18 @@ fn restore_adds_the_databases_that_the_backup_needs_within_max_count() {
     assert_eq!([restored.iter().sum::<u32>()], accounts(&source)[..]);
 }
 
+/// Takes the backup `damaged`, and changes a byte in each of its segments.
+fn take_a_damaged_backup(place: &Place) {
+    let taken = manifest(place, "backup chat --to damaged");
+    let segments = format!("damaged/segments-{}", taken["id"].as_str().unwrap());
+    for entry in std::fs::read_dir(place.folder.path().join(segments)).unwrap() {
+        let segment = entry.unwrap().path();
+        let mut bytes = std::fs::read(&segment).unwrap();
+        bytes[0] ^= 1;
+        std::fs::write(segment, bytes).unwrap();
+    }
+}
+
 /// Starts the cluster without its second database, and follows the advice until that is empty.
 fn lose_a_database(place: &Place) -> Running {
     for extension in ["db", "db-wal", "db-shm"] {
@@ -100,11 +112,13 @@ fn lost_file_is_refilled_and_an_intact_one_is_left_alone() {
     let place = backed_up(2);
     let before = accounts(&place);
     assert!(before.len() == 2 && !before.contains(&0), "{before:?}");
+    take_a_damaged_backup(&place);
     let mut up = lose_a_database(&place);
 
     assert!(succeeds(&place, "refill chat db-1 --from backups").contains("is not lost"));
     fails(&place, "refill chat db-2", 1, "TIM-S229");
     fails(&place, "refill chat db-2 --accept-loss", 5, "confirmation");
+    fails(&place, "refill chat db-2 --from damaged", 1, "TIM-S154");
     let refill = "refill chat db-2 --from backups";
     assert!(succeeds(&place, &format!("{refill} --dry-run")).contains("backups/monday"));
     assert!(succeeds(&place, refill).contains("db-2 is refilled"));
