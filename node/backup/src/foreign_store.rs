@@ -36,8 +36,8 @@ impl ForeignStore {
 }
 
 impl Objects {
-    /// Takes an empty attachment store for the cluster `own`. Any store that is not its own becomes
-    /// read-only.
+    /// Takes an empty attachment store for the cluster `own`. A store that is known not to be its own
+    /// becomes read-only.
     #[crate::boxed]
     pub(crate) async fn claimed(
         self,
@@ -53,9 +53,10 @@ impl Objects {
             is_copy: identity.is_copy,
             cluster: own.to_owned(),
         };
-        let found = tim_blobs::claim(&*self.store, &self.prefix, Some(&owner)).await;
+        let found = tim_blobs::claim(&*self.store, &self.prefix, &owner).await;
         let unrelated = match found.map_err(|error| self.failed(error))? {
-            Ownership::Own => return Ok(self),
+            // An unlistable store may be a new one, in which leaving files out would lose all of them.
+            Ownership::Own | Ownership::Empty | Ownership::Unlistable => return Ok(self),
             Ownership::Unrecorded => None,
             Ownership::Other(other) => {
                 let is_original = !other.is_copy && (other.cluster == own || other.cluster == backup.cluster);

@@ -22,9 +22,8 @@ impl Attachments {
     /// Fails if the store is unusable. Otherwise returns what limits its use, if anything does.
     #[crate::boxed]
     async fn probe(&self, name: &str) -> Result<Option<Report>, tim_blobs::Error> {
-        if let Access::Nothing(owner) = self.access().await? {
-            let observed = format!("uploads and deletions are off: the attachment store belongs to {owner}");
-            return Ok(Some(Report::new(&storage::ATTACHMENT_STORE_FOREIGN, observed)));
+        if let Access::Nothing(reason) = self.access().await? {
+            return Ok(Some(reason));
         }
         let blobs = self.open().await?;
         Box::pin(blobs.probe(name)).await?;
@@ -72,7 +71,9 @@ impl Attachments {
             .suspicions
             .watch(&store, self.probe(&name), Result::is_err)
             .await;
-        is_up.store(probed.is_ok(), Ordering::Relaxed);
+        let is_lost =
+            matches!(&probed, Ok(Some(report)) if *report.cause() == storage::ATTACHMENT_STORE_LOST);
+        is_up.store(probed.is_ok() && !is_lost, Ordering::Relaxed);
         let problem = match &probed {
             Ok(problem) => problem.clone(),
             Err(error) => {

@@ -90,7 +90,7 @@ impl Attachments {
         (name, media_type): (String, String),
         size: u64,
     ) -> Result<Attachment, Error> {
-        self.writable().await?;
+        self.check_reservable().await?;
         let config = self.config();
         let databases = &self.runtime.databases;
         if size > config.file_bytes_max {

@@ -633,6 +633,16 @@ causes! {
         severity: Stays,
     }
 
+    ATTACHMENT_STORE_LOST = "TIM-S234" {
+        name: "attachment_store_lost",
+        reason: "AttachmentStoreLost",
+        what: "The attachment store is empty, but the databases have records of stored files.",
+        why: "Its bucket or volume is lost or not mounted, or the configuration names another one.",
+        meaning: "Uploads fail, and no file is deleted. Messages without attachments are not affected.",
+        remedy: "correct the store's settings, or put its files back with the object named owner; to give the files up, run tim takeover CLUSTER",
+        severity: Stays,
+    }
+
     RESTORE_STORE_FOREIGN = "TIM-S227" {
         name: "restore_store_foreign",
         reason: "RestoreStoreForeign",

@@ -3,6 +3,7 @@
 //! It is one line: the cluster's identity, `copy` or `original`, and its cluster ID. Released nodes
 //! ignore it.
 
+use crate::s3::is_denied_listing;
 use crate::{Blobs, Error};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
@@ -27,18 +28,26 @@ pub struct Owner {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ownership {
     Own,
-    /// It has no record, but has files or cannot be listed. Any cluster of 0.8.0 may be using it.
+    /// It has neither a record nor files, so it is new or has lost everything.
+    Empty,
+    /// It has no record, but has files. Any cluster of 0.8.0 may be using it.
     Unrecorded,
+    /// It has no record, and the credentials cannot list it, so it may be either of those.
+    Unlistable,
     Other(Owner),
 }
 
 impl Owner {
-    fn line(&self) -> String {
+    /// Returns the content of the record.
+    #[must_use]
+    pub fn line(&self) -> String {
         let kind = if self.is_copy { "copy" } else { "original" };
         format!("{:032x} {kind} {}\n", self.identity, self.cluster)
     }
 
-    fn parse(bytes: &[u8]) -> Option<Self> {
+    /// Reverses [`Self::line`].
+    #[must_use]
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
         let line = std::str::from_utf8(bytes).ok()?.trim_end();
         let (identity, rest) = line.split_once(' ')?;
         let (kind, cluster) = rest.split_once(' ')?;
@@ -60,21 +69,23 @@ impl Owner {
     }
 }
 
-/// Returns whose store it is. A store without a record and without files becomes that of `own`, which is
-/// `None` while a cluster does not know its identity.
+/// Returns whose store it is, after making `own` the owner of an empty one.
 ///
 /// # Errors
 /// If the store fails.
-pub async fn claim(store: &dyn ObjectStore, prefix: &Path, own: Option<&Owner>) -> Result<Ownership, Error> {
-    Ok(match (read(store, prefix).await?, own) {
-        (Some(found), Some(own)) if found.identity == own.identity => Ownership::Own,
-        (Some(found), _) => Ownership::Other(found),
-        (None, Some(own)) if is_empty(store, prefix).await? => {
-            write(store, prefix, own).await?;
-            Ownership::Own
-        }
-        (None, _) => Ownership::Unrecorded,
-    })
+pub async fn claim(store: &dyn ObjectStore, prefix: &Path, own: &Owner) -> Result<Ownership, Error> {
+    match ownership(store, prefix, Some(own.identity)).await? {
+        Ownership::Empty => write(store, prefix, own).await.map(|()| Ownership::Own),
+        found => Ok(found),
+    }
+}
+
+async fn ownership(store: &dyn ObjectStore, prefix: &Path, own: Option<u128>) -> Result<Ownership, Error> {
+    match read(store, prefix).await? {
+        Some(found) if Some(found.identity) == own => Ok(Ownership::Own),
+        Some(found) => Ok(Ownership::Other(found)),
+        None => look_for_files(store, prefix).await,
+    }
 }
 
 async fn read(store: &dyn ObjectStore, prefix: &Path) -> Result<Option<Owner>, Error> {
@@ -93,28 +104,28 @@ async fn write(store: &dyn ObjectStore, prefix: &Path, owner: &Owner) -> Result<
 }
 
 /// Attachments are in directories with names of two characters. The bucket may hold other things too.
-async fn is_empty(store: &dyn ObjectStore, prefix: &Path) -> Result<bool, Error> {
+async fn look_for_files(store: &dyn ObjectStore, prefix: &Path) -> Result<Ownership, Error> {
     let listed = match store.list_with_delimiter(Some(prefix)).await {
-        Err(object_store::Error::PermissionDenied { .. }) => return Ok(false),
+        Err(error) if is_denied_listing(&error) => return Ok(Ownership::Unlistable),
         listed => listed?,
     };
     for directory in &listed.common_prefixes {
         if directory.filename().is_some_and(|name| name.len() == 2)
             && store.list(Some(directory)).try_next().await?.is_some()
         {
-            return Ok(false);
+            return Ok(Ownership::Unrecorded);
         }
     }
-    Ok(true)
+    Ok(Ownership::Empty)
 }
 
 impl Blobs {
-    /// See [`claim`].
+    /// Returns whose store it is. `own` is `None` while a cluster does not know its identity.
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn claim(&self, own: Option<&Owner>) -> Result<Ownership, Error> {
-        claim(self.store(), &self.prefix, own).await
+    pub async fn ownership(&self, own: Option<u128>) -> Result<Ownership, Error> {
+        ownership(self.store(), &self.prefix, own).await
     }
 
     /// Makes `owner` the store's owner, in place of any other.
@@ -151,12 +162,12 @@ mod tests {
             let store = InMemory::new();
             let prefix = Path::from("files");
             store.put(&name.into(), content.to_owned().into()).await.unwrap();
-            assert_eq!(claim(&store, &prefix, Some(&first)).await.unwrap(), expected);
+            assert_eq!(claim(&store, &prefix, &first).await.unwrap(), expected);
             let for_second = match expected {
                 Ownership::Own => Ownership::Other(first.clone()),
                 unchanged => unchanged,
             };
-            assert_eq!(claim(&store, &prefix, Some(&second)).await.unwrap(), for_second);
+            assert_eq!(claim(&store, &prefix, &second).await.unwrap(), for_second);
         }
     }
 }

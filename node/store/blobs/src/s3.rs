@@ -7,6 +7,7 @@ mod keys;
 mod retries;
 
 pub use bucket::error_summary;
+pub(crate) use bucket::is_denied_listing;
 pub use keys::{StaticKeys, static_keys};
 pub use retries::Retries;
 

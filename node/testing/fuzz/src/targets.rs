@@ -27,6 +27,7 @@ mod login_token;
 mod message_block;
 mod message_body;
 mod mutation;
+mod ownership;
 mod peer_messages;
 mod relayed;
 mod replicated_event;
@@ -71,6 +72,7 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("login_token", login_token::check),
     ("message_block", message_block::check),
     ("message_body", message_body::check),
+    ("ownership", ownership::check),
     ("peer_messages", peer_messages::check),
     ("relayed", relayed::check),
     ("replicated_event", replicated_event::check),

@@ -114,6 +114,28 @@ async fn only_the_owner_of_a_store_writes_and_deletes_there() {
 }
 
 #[tim_macros::scenario]
+async fn store_that_has_lost_its_files_takes_uploads_only_after_a_takeover() {
+    let mut cluster = with_store(None);
+    cluster.run_all().await;
+    let alice = cluster.register(0, "alice").await;
+    send_file(&cluster, &alice).await.unwrap();
+    cluster.kill(0);
+    std::fs::remove_dir_all(cluster.directory.path().join("attachments")).unwrap();
+    cluster.run(0).await;
+    cluster.until_text(0, "/status", "TIM-S234").await;
+    cluster
+        .until_text(0, "/metrics", "tim_attachment_store_owned_ratio 0")
+        .await;
+    assert_eq!(send_file(&cluster, &alice).await, None);
+
+    cluster.take_over().await;
+    cluster
+        .until_text(0, "/metrics", "tim_attachment_store_owned_ratio 1")
+        .await;
+    send_file(&cluster, &alice).await.unwrap();
+}
+
+#[tim_macros::scenario]
 async fn copy_delivers_its_events_only_after_its_takeover() {
     let [backend, bot] = [Receiver::start().await, Receiver::start().await];
     let push = PushReceiver::start().await.unwrap();

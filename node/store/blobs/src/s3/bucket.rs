@@ -104,6 +104,12 @@ impl HttpService for Bucket {
     }
 }
 
+/// Returns whether a listing has failed for lack of its permission. `object_store` reports that as a generic
+/// error.
+pub(crate) fn is_denied_listing(error: &object_store::Error) -> bool {
+    error.to_string().contains("the request needs s3:ListBucket")
+}
+
 /// Returns an error on one line. A refused key's error ends in a long response that differs with each
 /// request.
 pub fn error_summary(error: &str) -> String {

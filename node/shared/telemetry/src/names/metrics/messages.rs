@@ -182,6 +182,11 @@ metrics! {
         description: "1 if the latest probe could write, read and delete a file in the attachment store, otherwise 0",
     }
 
+    ATTACHMENT_STORE_OWNED: Gauge = "tim.attachment.store.owned" {
+        unit: "1",
+        description: "1 if this cluster owns its attachment store, and 0 while its deletions of files wait",
+    }
+
     ATTACHMENT_STORE_ERRORS: Counter = "tim.attachment.store.errors" {
         unit: "{error}",
         description: "uploads, downloads and deletions that failed at the attachment store",
