@@ -14,7 +14,7 @@ use tim_core::id::DatabaseName;
 use tim_core::map::PartitionMap;
 use tim_node_admin::refill::{RefillFailure, RefillProgress, RefillRequest, RefillState};
 use tim_store::backup::Restore;
-use tim_store::migration;
+use tim_store::{StoreError, migration};
 use tokio::time::{sleep, timeout};
 
 /// How long the refill's connections may take to close.
@@ -54,6 +54,9 @@ impl Refills {
         let refill = prepare(node, name, dsn, map)?;
         progress.state = RefillState::Planned;
         progress.slots = refill.slot_count();
+        if progress.slots > 0 {
+            require_flush(node, &refill).await?;
+        }
         let mut source = None;
         if progress.slots > 0 && !request.accept_loss {
             let chosen = refill
@@ -107,6 +110,18 @@ impl Refills {
             }
         }
     }
+}
+
+/// Fails if the new server does not flush, unless that is accepted. The refill itself reports any other error.
+#[tim_macros::boxed]
+async fn require_flush(node: &Layers, refill: &Refill) -> Result<(), Report> {
+    if !node.databases.accepts_commit_loss(&refill.database)
+        && let Ok(database) = refill.target.databases.store().database(&refill.database)
+        && let Err(error @ StoreError::Unflushed { .. }) = database.require_flush().await
+    {
+        return Err(error.report());
+    }
+    Ok(())
 }
 
 /// Connects to nothing.

@@ -7,7 +7,7 @@ use crate::support::administered::Administered;
 use crate::support::authority::base64_key;
 use crate::support::load::Pair;
 use crate::support::repartition::{await_control_group, split_request, start, until_phase};
-use crate::support::rewind::{acknowledge, await_scanned};
+use crate::support::rewind::{accept_incomplete_log, acknowledge, await_scanned};
 use crate::support::{TestCluster, Wait, operator, replace_file, sqlite, virtual_time};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -185,6 +185,8 @@ async fn lost_database_is_refilled_after_a_split_and_a_rotation_while_the_other_
     )
     .await;
     assert_eq!((&done["state"], &done["rows"]), (&json!("done"), &json!(0)));
+    cluster.until_text(0, "/status", "TIM-S221").await;
+    Box::pin(accept_incomplete_log(cluster, 0)).await;
     await_scanned(cluster, epoch).await;
     assert!(sqlite::query(&file(cluster, "d1"), "SELECT 1 FROM tim_message").is_empty());
     Box::pin(pair.check_stored(cluster, number)).await;
