@@ -93,6 +93,7 @@ fn is_fault(cause: &Cause) -> bool {
         node::STARTING.code,
         node::DRAINING.code,
         storage::SERVER_CHANGED.code,
+        storage::REPLAY_PENDING.code,
         storage::REWOUND.code,
         storage::REWIND_UNCONFIRMED.code,
         administration::INDEX_INCOMPLETE.code,

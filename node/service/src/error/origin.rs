@@ -20,8 +20,10 @@ impl Error {
     pub fn is_server_error(&self) -> bool {
         // No wildcard arm, so that a new variant has to be classified.
         match self {
-            // The node waits on purpose while it checks a database after a failover.
-            Self::Database(cause) => cause.code != storage::SERVER_CHANGED.code,
+            // The node waits on purpose while it checks a database after a failover, and during a replay.
+            Self::Database(cause) => {
+                ![storage::SERVER_CHANGED.code, storage::REPLAY_PENDING.code].contains(&cause.code)
+            }
             Self::DamagedCredential => true,
             // A new cause counts unless it is listed: these are planned, another cluster's, or an account's
             // own doing.

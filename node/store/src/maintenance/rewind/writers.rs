@@ -111,7 +111,10 @@ pub async fn register_writer(
     if is_listed || database.inner.timeline.is_closed.load(Ordering::SeqCst) {
         return Ok(None);
     }
-    write_own_row(database, WriterState::Active).await
+    let mark = write_own_row(database, WriterState::Active).await?;
+    // Receipts take their time from the row, which in a new database had none. The next probe reads it too.
+    let _ = database.load_timeline().await;
+    Ok(mark)
 }
 
 /// Refuses this process's further commits, and records that it has stopped. Returns the high-water mark for
