@@ -137,6 +137,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     const queued = new Map(devices.flatMap(({ chats }) => chats.map((chat) => [chat, [] as string[]])));
     /** The IDs that may be missing from the history. */
     const erased = new Set<string>();
+    const edited = new Set<string>();
 
     async function step(index: number): Promise<void> {
       const device = pick(devices);
@@ -160,6 +161,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
         (isQueued ? timeline.react(target.mid, text) : client.react(chat, target.mid, text)).catch(ignore);
       } else if (choice < 19) {
         const [text, isOwn] = [`edit ${index}`, target.from === client.account];
+        if (isOwn) edited.add(target.id);
         (isQueued && isOwn ? timeline.edit(target.mid, text) : client.edit(chat, target.mid, text)).catch(ignore);
       } else if (target.from === client.account) {
         erased.add(target.id);
@@ -217,9 +219,11 @@ for (let seed = 1; seed <= SEEDS; seed++) {
 
       const [rewind, rewinds] = [await snapshot(cluster), record(alice, "rewind")];
       const kept = new Set([...queued.values()].flat());
+      edited.clear();
       for (let index = STEPS; index < 1.25 * STEPS; index++) await step(index);
       await settle();
-      for (const id of [...queued.values()].flat()) if (!kept.has(id)) erased.add(id);
+      // The replay erases a message whose edit is lost.
+      for (const id of [...queued.values()].flat()) if (!kept.has(id) || edited.has(id)) erased.add(id);
       devices[0].kill();
       devices[1].setOffline(true);
       await rewind();

@@ -10,12 +10,17 @@ use tim_proto::control::v1::node_control_client::NodeControlClient;
 use tonic::transport::Channel;
 
 pub async fn connect(cluster: &TestCluster, index: usize) -> NodeControlClient<Channel> {
+    Box::pin(connect_in(cluster, CLUSTER, index)).await
+}
+
+/// As [`connect`], for nodes with another cluster ID.
+pub async fn connect_in(cluster: &TestCluster, id: &str, index: usize) -> NodeControlClient<Channel> {
     let tls = cluster.directory.path().join("tls");
     if !tls.join("operator.crt").exists() {
-        cluster.authority.write_operator(&tls, CLUSTER);
+        cluster.authority.write_operator(&tls, id);
     }
     let identity = PeerIdentity::Operator {
-        cluster_id: CLUSTER.to_owned(),
+        cluster_id: id.to_owned(),
     };
     let trust = Trust::new(Material::load(&tls, "operator", &identity).unwrap()).unwrap();
     let node = &cluster.nodes[index];
@@ -23,7 +28,7 @@ pub async fn connect(cluster: &TestCluster, index: usize) -> NodeControlClient<C
     let name = NodeName::new(&node.name).unwrap();
     let mut wait = super::wait::Wait::start();
     loop {
-        match operator_channel(&trust, CLUSTER, &name, address).await {
+        match operator_channel(&trust, id, &name, address).await {
             Ok(channel) => return NodeControlClient::new(channel),
             // On a busy machine, the handshake can time out.
             Err(error) => assert!(wait.continues(), "{error}"),

@@ -5,6 +5,7 @@
 use super::{TestCluster, Wait, eventually, operator, sqlite, virtual_time};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tempfile::TempDir;
 use tim_proto::control::v1::AcknowledgeRewindRequest;
@@ -103,6 +104,15 @@ impl Snapshot {
 }
 
 impl TestCluster {
+    /// Deletes the stopped nodes' withdrawal logs, so that their next rewind brings withdrawn access back.
+    /// [`Self::ready`] then accepts that.
+    pub fn lose_withdrawal_log(&self) {
+        for node in &self.nodes {
+            std::fs::remove_dir_all(node.directory.join("state/withdrawals")).unwrap();
+        }
+        self.approves_restore.store(true, Ordering::Relaxed);
+    }
+
     /// Points a database's DSN at a SQLite file. Running nodes read it within seconds.
     pub fn point_dsn(&self, database: &str, file: &Path) {
         let dsn = format!("sqlite:{}", file.display());

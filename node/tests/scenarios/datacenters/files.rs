@@ -1,13 +1,13 @@
 //! Copies of attachments, and the retirement that waits for them.
 
-use crate::support::attachments::content;
+use crate::support::attachments::{bucket_contents, content};
 use crate::support::authority::base64_key;
 use crate::support::database::Seaweed;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::with_peer;
 use crate::support::raw::Raw;
 use crate::support::repartition::{self, until_phase};
-use crate::support::{TestCluster, eventually, http, node_binary, operator, replace_file};
+use crate::support::{TestCluster, eventually, http, operator, replace_file};
 use serde_json::Value;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
@@ -253,21 +253,14 @@ async fn until_storage_key(cluster: &TestCluster, stage: &str) {
 /// Backs up west, deletes its databases and files, and restores it.
 fn restore_west(sites: &mut Deployment) {
     let place = sites[WEST].directory.path().join("backup");
-    let config = sites[WEST].nodes[0].directory.join("node.toml");
-    let run = |arguments: [&str; 2]| {
-        let mut command = std::process::Command::new(node_binary());
-        command.args(arguments).arg(&place).arg("--config").arg(&config);
-        let output = command.output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
     sites.kill(WEST);
-    run(["backup", "--to"]);
+    sites[WEST].subcommand(&["backup", "--to"], &place).unwrap();
     sites.wipe(WEST);
     for file in sites[WEST].attachment_files() {
         std::fs::remove_file(file).unwrap();
     }
     std::fs::remove_file(sites[WEST].directory.path().join("attachments/owner")).unwrap();
-    run(["restore", "--from"]);
+    sites[WEST].subcommand(&["restore", "--from"], &place).unwrap();
 }
 
 #[tim_macros::scenario]
@@ -329,14 +322,14 @@ async fn copy_into_s3_leaves_one_object_until_its_message_is_revoked() {
     // The series of failed attempts have a label.
     let has_copied = |_, metrics: &str| metrics.contains("\ntim_attachment_copy_attempts_total ");
     sites[WEST].until(0, "/metrics", "done copying", has_copied).await;
-    eventually("one object is left", async || s3.contents().unwrap() == (1, 0)).await;
+    eventually("one object is left", async || bucket_contents(&s3) == (1, 0)).await;
 
     sites.in_sync().await;
     sites.kill(EAST);
     let mut alice = Alice::log_in(&sites[WEST], &id).await;
     alice.assert_downloads(&file).await;
     alice.revoke(&file).await;
-    eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
+    eventually("the object is deleted", async || bucket_contents(&s3) == (0, 0)).await;
 }
 
 #[tim_macros::scenario]

@@ -255,12 +255,12 @@ async fn backup_is_restored(engine: Option<Kind>) {
     deployment.isolate(WEST);
     deployment.restore(WEST, &backup);
     deployment.run(WEST).await;
-    assert!(
-        deployment[WEST]
-            .try_login(0, &auth("bob", "secret"))
-            .await
-            .is_ok()
-    );
+    assert!(!is_refilled(&deployment[WEST], &chats).await);
+    // It notices the rewind, and replays the new password, only if it had saved a later high-water mark.
+    let has_noticed = !deployment[WEST].status(0).await["rewind"].is_null();
+    let password = if has_noticed { "changed" } else { "secret" };
+    let login = deployment[WEST].try_login(0, &auth("bob", password)).await;
+    assert_eq!(login.err(), None, "{password}");
     deployment.reconnect(WEST);
     eventually("refilled", async || is_refilled(&deployment[WEST], &chats).await).await;
     deployment.in_sync().await;

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 use crate::support::administered::Administered;
-use crate::support::attachments::content;
+use crate::support::attachments::{bucket_contents, content};
 use crate::support::database::Seaweed;
 use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::messenger::{in_room, request, with_peer};
@@ -653,7 +653,7 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     let path = download_path(&mut alice, with_peer(op::DOWNLOAD, &id), mid).await;
     let tail = http::exchange(port, "GET", &path, &[("Range", "bytes=-6000000")]).await;
     assert!(tail.unwrap().body == megabyte.repeat(6));
-    assert_eq!(s3.contents().unwrap(), (1, 0));
+    assert_eq!(bucket_contents(&s3), (1, 0));
     Box::pin(s3_copies_in_bounded_memory(
         &cluster,
         &mut alice,
@@ -662,16 +662,16 @@ async fn s3_takes_100_mb_in_bounded_memory_and_keeps_no_parts() {
     ))
     .await;
     alice.revoke(&id, mid).await;
-    eventually("the object is deleted", async || s3.contents().unwrap() == (0, 0)).await;
+    eventually("the object is deleted", async || bucket_contents(&s3) == (0, 0)).await;
 
     for crashes in [false, true] {
         let socket = Box::pin(settled_upload(&cluster, &mut alice, &id)).await;
-        assert_eq!(s3.contents().unwrap(), (0, 1));
+        assert_eq!(bucket_contents(&s3), (0, 1));
         if crashes {
             crash_and_restart_later(&mut cluster).await;
         }
         drop(socket);
-        eventually("the upload is aborted", async || s3.contents().unwrap() == (0, 0)).await;
+        eventually("the upload is aborted", async || bucket_contents(&s3) == (0, 0)).await;
     }
 }
 

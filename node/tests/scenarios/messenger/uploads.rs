@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::support::attachments::content;
+use crate::support::attachments::{bucket_contents, content};
 use crate::support::database::Seaweed;
 use crate::support::messenger::{request, with_peer};
 use crate::support::nginx::{Nginx, http_proxy};
@@ -157,7 +157,7 @@ async fn upload_resumes_on_s3_and_leaves_one_object() {
     let mut cluster = TestCluster::prepare(2, &["d0"]).steady().with_s3(&s3);
     cluster.run_all().await;
     Box::pin(upload_with_interruptions(&cluster, 6 * PART)).await;
-    eventually("one object is left", async || s3.contents().unwrap() == (1, 0)).await;
+    eventually("one object is left", async || bucket_contents(&s3) == (1, 0)).await;
 }
 
 /// Uploads 100 MB over a connection that breaks once. Returns the most memory that this adds to the node, in

@@ -230,6 +230,7 @@ async fn restored_data_center_is_unready_until_it_has_caught_up() {
         .unwrap();
     deployment.spawn(WEST);
     let west = &deployment[WEST];
+    west.take_over().await;
     west.until_text(0, "/status", "Syncing").await;
     deployment.until_peer(WEST, EAST, "Unreachable").await;
     assert_eq!(

@@ -17,7 +17,8 @@ use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::raw::auth;
 use crate::support::rewind::await_scanned;
 use crate::support::small_disk::SmallDisk;
-use crate::support::{CLUSTER, TestCluster, eventually, node_binary};
+use crate::support::{CLUSTER, TestCluster, eventually, node_binary, operator};
+use tim_proto::control::v1::AcknowledgeRewindRequest;
 use tim_test_support::Proxy;
 use tim_test_support::proxy::Mode;
 use tim_wire::TimAuth;
@@ -281,6 +282,14 @@ async fn run_staging(server: &Server, clone: &str) -> TestCluster {
     );
     staging.spawn_after(0, &rename);
     staging.ready(0).await;
+    // A clone lacks its original's withdrawal log.
+    staging.until_text(0, "/status", "TIM-S221").await;
+    let epoch = staging.status(0).await["rewind"]["epoch"].as_u64().unwrap();
+    let mut control = Box::pin(operator::connect_in(&staging, "staging", 0)).await;
+    let reply = control
+        .acknowledge_rewind(AcknowledgeRewindRequest { epoch })
+        .await;
+    assert_eq!(reply.unwrap().into_inner().cause, None);
     staging
 }
 
@@ -289,7 +298,12 @@ async fn staging_copy(case: Case) {
     let copy = postgres();
     let mut workload = Workload::start(|name| server.dsn(name)).await;
     let [dump, clone] = manual::steps::<2>("Make a staging copy");
-    follow(&[dump], &server, &copy);
+    // This is what `tim` runs.
+    let declare = format!(
+        "{} declare-restore --dsn-file=/dev/stdin <<<",
+        node_binary().display()
+    );
+    follow(&[dump.replace("tim declare-restore", &declare)], &server, &copy);
     let staging = run_staging(&copy, &clone).await;
     await_scanned(&staging, 0).await;
     let mut alice = staging.login(0, "alice").await;

@@ -259,6 +259,9 @@ async fn block_that_only_the_copy_has_withdraws_no_invitation() {
     assert_eq!(site.api("PUT", &block, json!({"seconds": 3_600})).await.0, 200);
     let real = real_dsn(cluster);
     let copy = copy_file(cluster);
+    // The replay does not lift a block that is newer than its end.
+    let postdate = "UPDATE tim_account_block SET version = version + 86400000";
+    sqlite::query(&cluster.directory.path().join("copy.db"), postdate);
     assert_eq!(site.api("DELETE", &block, Value::Null).await.0, 200);
     let mut host = cluster.person_with_id(0, &name, &host.id).await;
     let room = room_in_d0(&mut host, &[&guest.id]).await;

@@ -93,7 +93,11 @@ async fn restored_home_revives_no_standby_credential_of_a_deleted_account() {
     let has_guests = |count: u64| move |status: &serde_json::Value| status["partners"][0]["guests"] == count;
     net.until(BETA, "the guest is erased", has_guests(0)).await;
 
-    restore(&mut net, ALPHA, &backup).await;
+    net[ALPHA].advance(MARK_SAVED).await;
+    net.restore(ALPHA, &backup);
+    // A replay would delete the account again.
+    net[ALPHA].lose_withdrawal_log();
+    net.run(ALPHA).await;
     net.until(BETA, "the address is a guest again", has_guests(1))
         .await;
     let mut owner = Owner::log_in(&net, ALPHA, ("alice", &owner.id)).await;
