@@ -112,7 +112,7 @@ impl Refills {
     }
 }
 
-/// Fails if the new server does not flush, unless that is accepted. The refill itself reports any other error.
+/// Fails if the new server does not flush, unless that is accepted. The refill reports any other error.
 #[tim_macros::boxed]
 async fn require_flush(node: &Layers, refill: &Refill) -> Result<(), Report> {
     if !node.databases.accepts_commit_loss(&refill.database)

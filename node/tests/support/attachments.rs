@@ -92,7 +92,7 @@ impl TestCluster {
 /// Counts a bucket's objects besides the record of its owner, and its unfinished multipart uploads.
 pub fn bucket_contents(s3: &Seaweed) -> (usize, usize) {
     let (objects, uploads) = s3.contents().unwrap();
-    (objects - 1, uploads)
+    (objects.saturating_sub(1), uploads)
 }
 
 /// Returns a file's content. Its period is prime, so that a misplaced part shows.

@@ -83,8 +83,8 @@ mod tests {
     #[test]
     fn outages_are_server_errors_and_refusals_are_not() {
         let exempt = tim_catalogue::all().filter(|cause| {
-            let is_check = cause.name == "database_server_changed";
-            assert_eq!(Error::Database(cause).is_server_error(), !is_check);
+            let is_wait = ["database_server_changed", "replay_pending"].contains(&cause.name);
+            assert_eq!(Error::Database(cause).is_server_error(), !is_wait);
             !Error::Unavailable(cause, String::new()).is_server_error()
         });
         let exempt: Vec<&str> = exempt.map(|cause| cause.name).collect();

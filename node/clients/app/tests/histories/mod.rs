@@ -53,6 +53,8 @@ struct World {
     chats: [Chat; 2],
     /// The IDs of the queued messages, and whether the server must have each.
     queued: BTreeMap<i64, bool>,
+    /// The IDs of the messages that were edited since the snapshot.
+    edited: HashSet<i64>,
 }
 
 async fn observe(ports: &[u16], name: &str, recovery_key: &str) -> Encryption {
@@ -135,6 +137,7 @@ impl World {
             observer,
             chats,
             queued: BTreeMap::new(),
+            edited: HashSet::new(),
         }
     }
 
@@ -185,7 +188,10 @@ impl World {
         let timeline = &view.timeline;
         let mid = target.and_then(|item| item.mid);
         match (random.random_range(0..12), mid, own) {
-            (0..3, Some(mid), Some(_)) => drop(timeline.edit(mid, text).await.unwrap()),
+            (0..3, Some(mid), Some(item)) => {
+                self.edited.insert(item.id);
+                timeline.edit(mid, text).await.unwrap();
+            }
             (3, Some(mid), Some(item)) => {
                 self.queued.insert(item.id, false);
                 timeline.revoke(mid).await.unwrap();
@@ -270,12 +276,14 @@ impl World {
         );
     }
 
-    /// A rewind may lose a message that has left the outbox after the snapshot.
+    /// A rewind may lose a message that has left the outbox after the snapshot, and erases one whose edit it
+    /// has lost.
     async fn forgive_losses(&mut self, mut safe: HashSet<i64>) {
         for view in self.devices.iter().flat_map(|device| &device.views) {
             let items = view.timeline.snapshot().await.unwrap().items;
             safe.extend(items.iter().filter(|item| item.mid.is_none()).map(|item| item.id));
         }
+        safe.retain(|id| !self.edited.contains(id));
         self.queued
             .iter_mut()
             .for_each(|(id, is_due)| *is_due &= safe.contains(id));
@@ -417,6 +425,7 @@ pub(crate) async fn random_history(cluster: &mut impl Cluster, seed: u64, steps:
 
     let safe = world.stored_ids().await.into_iter().collect();
     let snapshot = Box::pin(cluster.snapshot()).await;
+    world.edited.clear();
     Box::pin(world.run(&mut random, steps)).await;
     Box::pin(cluster.rewind(snapshot)).await;
     world.forgive_losses(safe).await;
