@@ -276,7 +276,7 @@ function __wbg_get_imports() {
         __wbg__wbg_cb_unref_d9b87ff7982e3b21: function(arg0) {
             arg0._wbg_cb_unref();
         },
-        __wbg_callMailbox_a0f788c23b953576: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
+        __wbg_callMailbox_1cdcd3def2ef1387: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4) {
             const ret = arg0.callMailbox(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4));
             return ret;
         }, arguments); },
@@ -288,14 +288,14 @@ function __wbg_get_imports() {
             const ret = arg0.call(arg1, arg2);
             return ret;
         }, arguments); },
-        __wbg_call_584300de3259133e: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_call_aa95411955f2521c: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.call(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
         __wbg_getRandomValues_a8ddca022803a145: function() { return handleError(function (arg0, arg1) {
             globalThis.crypto.getRandomValues(getArrayU8FromWasm0(arg0, arg1));
         }, arguments); },
-        __wbg_mailboxInfo_e33f67223b815d05: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_mailboxInfo_96c45488f44e38e6: function() { return handleError(function (arg0, arg1, arg2) {
             const ret = arg0.mailboxInfo(getStringFromWasm0(arg1, arg2));
             return ret;
         }, arguments); },
@@ -321,11 +321,11 @@ function __wbg_get_imports() {
             const ret = new Function(getStringFromWasm0(arg0, arg1));
             return ret;
         },
-        __wbg_now_60d203408092f626: function() {
+        __wbg_now_73a11ac29f60402c: function() {
             const ret = Date.now();
             return ret;
         },
-        __wbg_put_0f566413155ed2a4: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5, arg6) {
+        __wbg_put_f27f5b5a45e36eff: function() { return handleError(function (arg0, arg1, arg2, arg3, arg4, arg5, arg6) {
             const ret = arg0.put(getStringFromWasm0(arg1, arg2), getStringFromWasm0(arg3, arg4), getStringFromWasm0(arg5, arg6));
             return ret;
         }, arguments); },
@@ -340,7 +340,7 @@ function __wbg_get_imports() {
             const ret = Promise.resolve(arg0);
             return ret;
         },
-        __wbg_save_570bb715f45af955: function() { return handleError(function (arg0, arg1, arg2) {
+        __wbg_save_140fcd5f243d3ae1: function() { return handleError(function (arg0, arg1, arg2) {
             var v0 = getArrayU8FromWasm0(arg1, arg2).slice();
             wasm.__wbindgen_free(arg1, arg2 * 1, 1);
             const ret = arg0.save(v0);
@@ -370,7 +370,7 @@ function __wbg_get_imports() {
             const ret = arg0.then(arg1);
             return ret;
         },
-        __wbg_url_cf945b0fdff106d3: function(arg0, arg1) {
+        __wbg_url_90531e1dbf6ae065: function(arg0, arg1) {
             const ret = arg1.url();
             const ptr1 = passStringToWasm0(ret, wasm.__wbindgen_malloc, wasm.__wbindgen_realloc);
             const len1 = WASM_VECTOR_LEN;
