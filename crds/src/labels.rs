@@ -61,6 +61,8 @@ pub const ANNOTATION_RESTART: &str = "timcluster.io/restart";
 pub const ANNOTATION_PROMOTE: &str = "timcluster.io/promote";
 /// Set by `tim replace` or the user: `NODE/UID` or `NODE/UID/force`, with the UID of the node's volume claim.
 pub const ANNOTATION_REPLACE: &str = "timcluster.io/replace";
+/// Set by `tim refill` or the user: `DATABASE/ID`. Each new ID has a missing managed database created again.
+pub const ANNOTATION_RECREATE: &str = "timcluster.io/recreate";
 /// Set by `tim rotate` or the user: the operator appends storage keys until there are this many.
 pub const ANNOTATION_STORAGE_KEY: &str = "timcluster.io/storage-key-generation";
 /// On the storage key's Secret, or on the CA's if that key is provided: the ID of the cluster, which has held

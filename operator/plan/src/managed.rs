@@ -1,13 +1,14 @@
 //! Managed databases: the record of them, and their place in the spec.
 //!
 //! The operator never deletes a database that could hold the only copy of a row, and never replaces a missing
-//! one with an empty one. Both need a memory that outlives the TimCluster, its status and each database: the
-//! [`Ledger`]. A change is written to it before any action relies on the change.
+//! one with an empty one unless it is asked to. Both need a memory that outlives the TimCluster, its status
+//! and each database: the [`Ledger`]. A change is written to it before any action relies on the change.
 //!
 //! A driver reads an [`Inventory`] and plans with [`Inventory::merge`]. The rest of the planner then sees
 //! ordinary entries of `spec.databases` in Balanced mode. The decisions are in `cluster::managed`.
 
 pub mod objects;
+pub mod recreation;
 mod replacement;
 
 use std::{borrow::Cow, collections::BTreeMap};
@@ -44,6 +45,9 @@ pub struct Ledger {
     /// Until that is complete, the databases that were in use before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before_restore: Option<Vec<ManagedDatabaseStatus>>,
+    /// The latest request for a [`recreation`] that has been fulfilled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recreated: Option<String>,
 }
 
 /// What a driver has read about the managed databases. Empty without `spec.managedDatabases`.
@@ -103,7 +107,7 @@ pub enum Presence<'a> {
 pub enum Action {
     /// Store the ledger, unless it has changed since [`Inventory::version`].
     WriteLedger(Ledger),
-    /// Create a database that has never existed.
+    /// Create a database that has never existed, or whose [`recreation`] is requested.
     Create(String),
     /// Apply the spec to the observed object. Fails if that is gone.
     Update(String),

@@ -123,8 +123,14 @@ impl Database<'_> {
         let claim = parts.and_then(|parts| parts.claim.as_ref());
         match action {
             Action::Create(_) => {
-                let password =
-                    trust::new_database_password().map_err(|error| Failure::Trust(error.to_string()))?;
+                // A recreated database keeps its DSN, so the nodes need not wait for a new one.
+                let password = match self.read.lost_passwords.get(self.name) {
+                    None => {
+                        let new = trust::new_database_password();
+                        new.map_err(|error| Failure::Trust(error.to_string()))?
+                    }
+                    Some(password) => password.clone().into(),
+                };
                 self.create_secret(&password).await?;
                 self.apply_evaluation(None).await
             }

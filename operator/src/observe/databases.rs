@@ -92,12 +92,14 @@ impl ManagedDatabases {
         let password = copies
             .get(database)
             .and_then(|dsn| objects::evaluation_password(dsn));
+        let Some(password) = password else {
+            return Ok(());
+        };
+        self.lost_passwords
+            .insert(database.to_owned(), password.to_owned());
         let mut all = self.inventory.objects.iter_mut();
-        let found = all.find(|found| found.name == database && found.template.is_none());
-        if let (Some(password), Some(found)) = (password, found) {
+        if let Some(found) = all.find(|found| found.name == database && found.template.is_none()) {
             found.is_incomplete = true;
-            self.lost_passwords
-                .insert(database.to_owned(), password.to_owned());
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ mod inspect;
 mod key_secrets;
 mod listener;
 mod node_command;
+mod recreation;
 mod volumes;
 
 pub use listener::ForwardedListener;

@@ -6,17 +6,20 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::quantity::count;
 use crate::question::confirm;
-use crate::target::means_kubernetes;
+use crate::target::{KubernetesTarget, means_kubernetes};
 use crate::terminal::{Terminal, sanitize};
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_catalogue::{Report, command_line};
+use tim_catalogue::{Report, command_line, storage};
 use tokio::time::Instant;
 
 const PATH: &str = "/cluster/refill";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a recreated database may take to start, without `--timeout`.
+const START_MAX: Duration = Duration::from_secs(600);
+const START_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,7 +70,22 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RefillArgumen
     let from = arguments.from.as_deref().map(|from| place(global, from));
     let mut request =
         json!({"database": database, "from": from, "acceptLoss": arguments.accept_loss, "dryRun": true});
-    let plan = post(terminal, &endpoint, &request).await?;
+    let plan = match Box::pin(missing_from(global, arguments)).await? {
+        None => post(terminal, &endpoint, &request).await?,
+        Some(_) if arguments.dry_run => {
+            terminal.result(format!(
+                "{cluster}: {database} is missing, and is created again first (dry run: nothing was changed)"
+            ));
+            return Ok(Exit::Done);
+        }
+        Some(target) => {
+            Box::pin(target.request_recreation(cluster, database)).await?;
+            terminal.message(format!(
+                "{cluster}: {database} is missing. Waiting for the operator to create it again."
+            ));
+            Box::pin(plan_once_started(terminal, global, &endpoint, &request)).await?
+        }
+    };
     if plan.state == "notLost" {
         terminal.result(format!("{cluster}: {database} is not lost; nothing was changed"));
         return Ok(Exit::Done);
@@ -87,9 +105,44 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RefillArgumen
     wait(terminal, global, &endpoint, &request).await?;
     terminal.result(format!("{cluster}: {database} is refilled"));
     terminal.message(format!(
-        "The nodes now repair the rewind, which tim status shows. Then run tim acknowledge {cluster}."
+        "The nodes now repair the rewind, which tim status shows. To accept it, run tim acknowledge {cluster}."
     ));
     Ok(Exit::Done)
+}
+
+/// Returns the namespace if the database is a managed one whose object is gone. Local nodes need no file.
+async fn missing_from(global: &Global, arguments: &RefillArguments) -> Outcome<Option<KubernetesTarget>> {
+    if !means_kubernetes(global, global.is_plugin) {
+        return Ok(None);
+    }
+    let target = KubernetesTarget::open(global).await?;
+    let is_missing = target
+        .lacks_database(&arguments.cluster, &arguments.database)
+        .await?;
+    Ok(is_missing.then_some(target))
+}
+
+/// The node refuses until the new database responds, and no peer counts on the earlier one.
+async fn plan_once_started(
+    terminal: &Terminal,
+    global: &Global,
+    endpoint: &Endpoint,
+    request: &Value,
+) -> Outcome<Progress> {
+    let started = Instant::now();
+    loop {
+        match post(terminal, endpoint, request).await {
+            Err(failure) if failure.code() == storage::REFILL_REFUSED.code => {
+                if started.elapsed() >= global.timeout.unwrap_or(START_MAX) {
+                    return Err(failure
+                        .remedy("check the TimCluster's status.databases, then run the command again")
+                        .exit(Exit::TimedOut));
+                }
+            }
+            outcome => return outcome,
+        }
+        tokio::time::sleep(START_INTERVAL).await;
+    }
 }
 
 /// The nodes of a local cluster have another working directory.

@@ -290,10 +290,16 @@ impl Facts<'_> {
                 )
                 .with_remedy("put the file back, or create an empty one and run tim refill CLUSTER DATABASE"),
             ),
-            Presence::Missing => Some(Report::new(
-                &DATABASE_MISSING,
-                format!("{object} is missing, and may have held data; restore it with {label}"),
-            )),
+            Presence::Missing => {
+                let mut observed =
+                    format!("{object} is missing, and may have held data; restore it with {label}");
+                // An earlier kind has no template any more.
+                if self.is_current(database) {
+                    let cluster = &self.intent.name;
+                    observed += &format!(", or run kubectl tim refill {cluster} {}", database.name);
+                }
+                Some(Report::new(&DATABASE_MISSING, observed))
+            }
         }
     }
 
@@ -313,9 +319,15 @@ impl Facts<'_> {
         let name = database.name.clone();
         let is_retired = managed::is_unused(database);
         match self.inventory.presence(database) {
-            // Only an entry that nodes have never been given can be created empty.
+            // An entry that nodes have been given is created empty only for a refill.
             Presence::Missing => {
-                let is_requested = !database.created && database.weight.is_none() && !is_retired;
+                let is_requested = match database.weight {
+                    None => !database.created && !is_retired,
+                    Some(_) => {
+                        let ledger = &self.inventory.ledger;
+                        ledger.open_recreation(&self.observed.cluster, &name).is_some()
+                    }
+                };
                 (is_requested && self.is_current(database)).then_some(Action::Create(name))
             }
             Presence::Ours(found) if found.is_retired != is_retired => {

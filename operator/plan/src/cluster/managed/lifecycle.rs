@@ -34,6 +34,13 @@ pub(super) fn next(facts: &Facts<'_>) -> Ledger {
     if backup::restored_from(facts.observed).is_some() {
         ledger.before_restore = None;
     }
+    for database in &facts.inventory.ledger.databases {
+        if matches!(facts.inventory.presence(database), Presence::Ours(_))
+            && let Some(request) = ledger.open_recreation(&facts.observed.cluster, &database.name)
+        {
+            ledger.recreated = Some(request.to_owned());
+        }
+    }
     if facts.template_problem().is_none() {
         ledger.wanted = wanted(facts, &ledger);
         ledger.count = facts.spec.count;
