@@ -13,7 +13,7 @@ use tim_proto::control::v1::RewindStatus;
 use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The limit without `--timeout`.
+/// The limit of each wait, without `--timeout`.
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// Runs the subcommand.
@@ -29,7 +29,20 @@ pub async fn run(
     let target = choose(global, plugin).await?;
     let cluster = find_cluster(target.as_ref(), Some(arguments.cluster.as_str())).await?;
     terminal.message(target.describe(&cluster));
-    let observed = target.observe(&cluster).await?;
+    let limit = global.timeout.unwrap_or(WAIT_MAX);
+    let mut observed = target.observe(&cluster).await?;
+    let is_early = |latest: &RewindStatus| !rewind::is_closed(latest) && is_counting(latest);
+    if !arguments.dry_run && observed.rewind().is_some_and(is_early) {
+        terminal.message("Waiting for the repair to count the lost accounts.");
+        let started = Instant::now();
+        // After a restore, the operator replaces the nodes meanwhile.
+        while started.elapsed() < limit
+            && (observed.serving().next().is_none() || observed.rewind().is_none_or(is_early))
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            observed = target.observe(&cluster).await?;
+        }
+    }
     if observed.serving().next().is_none() {
         return Err(Failure::new(&node::NODE_UNREACHABLE, "no serving node responds"));
     }
@@ -57,15 +70,14 @@ pub async fn run(
     terminal.message("GET /api/v1/cluster/rewind/accounts of the admin API lists the accounts.");
     confirm(terminal, &cluster, arguments.yes)?;
     target.acknowledge_rewind(&cluster, epoch).await?;
-    wait(
-        target.as_ref(),
-        &cluster,
-        epoch,
-        global.timeout.unwrap_or(WAIT_MAX),
-    )
-    .await?;
+    wait(target.as_ref(), &cluster, epoch, limit).await?;
     terminal.result(format!("{cluster}: rewind {epoch} acknowledged"));
     Ok(Exit::Done)
+}
+
+/// Returns whether the loss is still unknown. A database that awaits its replay may never count it unasked.
+fn is_counting(latest: &RewindStatus) -> bool {
+    latest.n_lost_accounts.is_none() && !latest.awaits_replay
 }
 
 fn check(latest: &RewindStatus, epoch: u64) -> Outcome<()> {
@@ -74,7 +86,7 @@ fn check(latest: &RewindStatus, epoch: u64) -> Outcome<()> {
             format!("the latest rewind is {}, not {epoch}", latest.epoch),
             "check tim status",
         )
-    } else if latest.n_lost_accounts.is_none() && !latest.awaits_replay {
+    } else if is_counting(latest) {
         (
             "the lost accounts have not been counted yet".to_owned(),
             "wait for the repair, which tim status shows",
