@@ -8,7 +8,7 @@
 
 pub mod audit;
 pub mod command;
-mod evidence;
+pub mod evidence;
 pub mod permissions;
 pub mod progress;
 pub mod reachability;

@@ -16,7 +16,7 @@ const COMPLAINTS_SHOWN_MAX: usize = 12;
 const KINDS: &str = "pods,events,statefulsets,timclusters,timrepartitions,timbackups,services,configmaps,persistentvolumeclaims,networkpolicies";
 
 /// Writes the objects and logs to a directory, and returns its path.
-pub(super) async fn keep(sandbox: &Sandbox) -> anyhow::Result<PathBuf> {
+pub async fn keep(sandbox: &Sandbox) -> anyhow::Result<PathBuf> {
     let namespace = sandbox.namespace.as_str();
     let folder = std::env::var_os("TIM_TEST_EVIDENCE")
         .map_or_else(|| repository_root().join("target/kubernetes"), PathBuf::from)

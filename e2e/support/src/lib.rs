@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "internal crate")]
 
 pub mod database;
+pub mod drill;
 pub mod fixture;
 mod port;
 mod progress;

@@ -140,6 +140,7 @@ mod operation {
     mod database_removal;
     mod database_servers;
     mod databases;
+    mod drills;
     mod failures;
     mod filled_disks;
     mod full_maintenance;

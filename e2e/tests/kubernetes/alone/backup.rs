@@ -25,10 +25,11 @@ use tim_e2e::kubernetes::wait::{until, until_there};
 use tim_test_support::Proxy;
 use tim_test_support::database::Seaweed;
 
+use super::guides::{
+    HOST, accept_loss, bucket, create_bucket_secret, create_key, recover_keys, until_plain_pods,
+};
 use super::operator::kill_operator;
 
-/// The test cluster's host, as pods see it. It exists only in that cluster's network namespace.
-const HOST: &str = "198.18.0.1";
 const CHAT: &str = "backup";
 const PAIRS: usize = 3;
 /// Messages that each user sends and receives between two steps.
@@ -44,12 +45,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Result<()> {
     let seaweed = Seaweed::start()?;
     let proxy = Proxy::listen((HOST, 0), seaweed.port())?;
-    let s3 = json!({
-        "bucket": Seaweed::BUCKET,
-        "prefix": "eu/chat",
-        "endpoint": format!("http://{HOST}:{}", proxy.port()),
-        "credentialsSecretRef": {"name": "bucket"},
-    });
+    let s3 = bucket(&proxy, "eu/chat");
     let mut saved = None;
     Sandbox::run("backup", async |sandbox| {
         saved = Some(Box::pin(back_up(sandbox, &s3, &seaweed, &proxy)).await?);
@@ -58,7 +54,8 @@ async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Re
     .await?;
     let saved = saved.context("no backup")?;
     Sandbox::run("restore", async |sandbox| {
-        prepare(sandbox).await?;
+        create_bucket_secret(sandbox).await?;
+        sandbox.apply_file("examples/postgresql.yaml").await?;
         let namespaces = Api::<Namespace>::all(sandbox.surroundings.client.clone());
         until(&namespaces, &saved.namespace, "its deletion", |found| {
             found.is_none()
@@ -66,11 +63,7 @@ async fn full_a_backup_under_chat_restores_a_destroyed_namespace() -> anyhow::Re
         .await?;
         let cluster = Box::pin(restore(sandbox, &s3, &saved)).await?;
         Box::pin(compare(&cluster.service().await?, &saved)).await?;
-        Box::pin(super::restore_drill::run(sandbox, &cluster, &s3)).await?;
-        Box::pin(super::restore_drill::repeat_with_managed_databases(
-            sandbox, &cluster,
-        ))
-        .await
+        Box::pin(super::restore_drill::run(sandbox, &cluster, &s3)).await
     })
     .await
 }
@@ -89,14 +82,6 @@ struct Saved {
     attachment: (i64, Vec<u8>),
 }
 
-async fn prepare(sandbox: &Sandbox) -> anyhow::Result<()> {
-    let keys = json!({"AWS_ACCESS_KEY_ID": Seaweed::KEY_ID, "AWS_SECRET_ACCESS_KEY": Seaweed::SECRET_KEY});
-    let secret =
-        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "bucket"}, "stringData": keys});
-    sandbox.apply(&secret.to_string()).await?;
-    sandbox.apply_file("examples/postgresql.yaml").await
-}
-
 fn database(name: &str) -> Value {
     json!({"name": name, "dsnSecretRef": {"name": format!("chat-{name}"), "key": "dsn"}})
 }
@@ -109,7 +94,8 @@ fn attachments(s3: &Value, prefix: &str) -> Value {
 }
 
 async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy) -> anyhow::Result<Saved> {
-    prepare(sandbox).await?;
+    create_bucket_secret(sandbox).await?;
+    sandbox.apply_file("examples/postgresql.yaml").await?;
     let spec = json!({
         "replicas": 2,
         "databases": [database("d0"), database("d1")],
@@ -122,10 +108,7 @@ async fn back_up(sandbox: &Sandbox, s3: &Value, seaweed: &Seaweed, proxy: &Proxy
         "pod": {"terminationGracePeriodSeconds": 40},
     });
     let directory = tempfile::tempdir()?;
-    let created = sandbox
-        .tim(&["backup", "create-key", "chat", &recovery_key_option(&directory)])
-        .await?;
-    ensure!(created.success, "{created:?}");
+    create_key(sandbox, directory.path()).await?;
     let cluster = Cluster::apply(sandbox, spec).await?;
     cluster.until_serving(2).await?;
     let server = cluster.service().await?;
@@ -341,35 +324,6 @@ async fn schedule_and_expire(sandbox: &Sandbox, cluster: &Cluster, seaweed: &Sea
     Ok(())
 }
 
-fn recovery_key_option(directory: &tempfile::TempDir) -> String {
-    format!("--recovery-key-file={}/recovery.key", directory.path().display())
-}
-
-/// Recreates the Secrets from the recovery key and the bucket.
-async fn recover_keys(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result<()> {
-    let mut options = vec![
-        format!("s3://{}/eu/chat", Seaweed::BUCKET),
-        format!(
-            "--s3-endpoint={}",
-            s3["endpoint"].as_str().context("no endpoint")?
-        ),
-        recovery_key_option(&saved.directory),
-    ];
-    for (name, value) in [
-        ("access-key-id", Seaweed::KEY_ID),
-        ("secret-access-key", Seaweed::SECRET_KEY),
-    ] {
-        let file = saved.directory.path().join(name);
-        std::fs::write(&file, value)?;
-        options.push(format!("--s3-{name}-file={}", file.display()));
-    }
-    let mut arguments = vec!["backup", "recover-keys", "--cluster=chat", NO_TIMEOUT];
-    arguments.extend(options.iter().map(String::as_str));
-    let output = sandbox.tim(&arguments).await?;
-    ensure!(output.success, "{output:?}");
-    Ok(())
-}
-
 /// The cluster waits for its key, does not start from a backup that is absent or damaged, and starts once it
 /// may skip the damage.
 async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result<Cluster> {
@@ -384,7 +338,7 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
     ensure!(sandbox.api::<Secret>().get_opt("chat-storage").await?.is_none());
     ensure!(cluster.pods().await?.is_empty());
 
-    Box::pin(recover_keys(sandbox, s3, saved)).await?;
+    Box::pin(recover_keys(sandbox, s3, saved.directory.path())).await?;
     let failed = cluster.until_condition("Degraded", "True", "TIM-S15").await?;
     ensure!(failed.message.contains("mistyped"), "{failed:?}");
     let status = cluster.get().await?.status.context("no status")?;
@@ -406,13 +360,8 @@ async fn restore(sandbox: &Sandbox, s3: &Value, saved: &Saved) -> anyhow::Result
         restored.message.contains("(rows: 0, attachments: 1)"),
         "{restored:?}"
     );
-    super::restore_drill::accept_loss(sandbox, &cluster).await?;
-    let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
-    cluster
-        .until_pods("pods without the restore", |pods| {
-            pods.len() == 2 && pods.values().all(is_plain)
-        })
-        .await?;
+    accept_loss(sandbox).await?;
+    until_plain_pods(&cluster).await?;
     let status = cluster.until_serving(2).await?.status.context("no status")?;
     eprintln!(
         "figure: restored and serving in {:.1} s",

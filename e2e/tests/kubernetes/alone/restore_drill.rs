@@ -1,48 +1,26 @@
 //! Follows `docs/how-to/restore-drill.md` and `restore.md` with two encrypted clients that stay open.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, bail, ensure};
-use k8s_openapi::api::core::v1::{Pod, Secret, Service};
+use k8s_openapi::api::core::v1::Service;
 use serde_json::{Value, json};
 use tim_client::encryption::{Content, DeviceStore, Encryption, Protection, RecoveryKey};
 use tim_client::messenger::{Chat, MessengerOptions};
 use tim_client::wire::{Encoding, TimMessage};
 use tim_client::{Credentials, Event, Events, Options, Server};
-use tim_crds::TimCluster;
-use tim_e2e::chat_checker::{ACCOUNT_CANARY, Chat as CheckedChat, PASSWORD, Plan, TEXT_CANARY};
+use tim_e2e::chat_checker::{ACCOUNT_CANARY, PASSWORD, TEXT_CANARY};
 use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::progress::{NO_TIMEOUT, while_progressing};
 use tim_e2e::kubernetes::tim_cluster::Cluster;
-use tim_e2e::kubernetes::wait::until_there;
 use tim_test_support::STALL_LIMIT;
 
+use super::guides::{follow, until_plain_pods};
 use super::layout::psql;
 use crate::cluster::certificates::issue;
-use crate::cluster::managed::stored_messages;
 
-const PAGES: &str = concat!(
-    include_str!("../../../../docs/how-to/restore.md"),
-    include_str!("../../../../docs/how-to/restore-drill.md")
-);
 const CLIENT_PORT: u16 = 5080;
 const NODES: i32 = 2;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Runs a command that a page has on a line of its own, and returns its output.
-async fn follow(sandbox: &Sandbox, command: &str) -> anyhow::Result<String> {
-    ensure!(
-        PAGES.lines().any(|line| line == command),
-        "the pages lack `{command}`"
-    );
-    let words: Vec<&str> = command.split(' ').skip(1).collect();
-    let ["tim", arguments @ ..] = words.as_slice() else {
-        return sandbox.kubectl(&words).await;
-    };
-    let output = sandbox.tim(arguments).await?;
-    ensure!(output.success, "{output:?}");
-    Ok(output.stdout)
-}
 
 /// An open client, with the default policy for reconnecting.
 struct Device {
@@ -166,18 +144,10 @@ pub(super) async fn run(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> any
         "kubectl wait timcluster/chat --for=condition=DataIntact=False --timeout=10m",
     )
     .await?;
-    let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
-    cluster
-        .until_pods("pods without the restore", |pods| {
-            pods.len() == 2 && pods.values().all(is_plain)
-        })
-        .await?;
+    until_plain_pods(cluster).await?;
     cluster.until_serving(NODES).await?;
-    let status = follow(
-        sandbox,
-        "kubectl tim status chat --wait-for healthy --timeout 10m",
-    )
-    .await?;
+    // It is degraded until it has taken over the attachment store.
+    let status = sandbox.tim(&["status", "chat"]).await?.stdout;
     ensure!(
         status.contains("Rewind: ") && status.contains("d1 restored"),
         "{status}"
@@ -192,69 +162,6 @@ pub(super) async fn run(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> any
         ensure!(Protection::of(&message).is_decrypted(), "{message:?}");
     }
     Ok(())
-}
-
-/// Restores the same backup twice into managed databases, and each time loses what was sent since.
-pub(super) async fn repeat_with_managed_databases(
-    sandbox: &Sandbox,
-    cluster: &Cluster,
-) -> anyhow::Result<()> {
-    let mut spec = json!(cluster.get().await?.spec);
-    for field in ["databases", "partitioning", "listeners"] {
-        spec.as_object_mut().context("no spec")?.remove(field);
-    }
-    spec["managedDatabases"] = json!({"count": 1});
-    let secrets = sandbox.api::<Secret>();
-    let token = secrets.get("chat-administrator").await?.data;
-    let plan = Plan {
-        pairs: 1,
-        ..Plan::named("after-backup")
-    };
-    for expected in ["db-1 Serving", "db-1 Replaced, db-2 Serving"] {
-        follow(sandbox, "kubectl delete timcluster chat --cascade=foreground").await?;
-        Cluster::apply(sandbox, spec.clone()).await?;
-        follow(
-            sandbox,
-            "kubectl wait timcluster/chat --for=condition=Restored --timeout=1h",
-        )
-        .await?;
-        accept_loss(sandbox, cluster).await?;
-        let is_plain = |pod: &Pod| pod.spec.iter().all(|spec| spec.init_containers.is_none());
-        cluster
-            .until_pods("pods without the restore", |pods| {
-                pods.len() == 2 && pods.values().all(is_plain)
-            })
-            .await?;
-        let status = cluster.until_serving(NODES).await?.status.context("no status")?;
-        let states = status
-            .databases
-            .iter()
-            .map(|entry| format!("{} {:?}", entry.name, entry.state));
-        ensure!(Vec::from_iter(states).join(", ") == expected, "{status:?}");
-
-        let server = cluster.service().await?;
-        let mut chat = CheckedChat::start(&plan, |_| server.clone()).await?;
-        chat.until_all_chat(3).await?;
-        let tally = chat.end().await?;
-        let stored = stored_messages(&server, &plan).await?;
-        ensure!(
-            stored == tally.acknowledged,
-            "{stored} messages are stored: {tally:?}"
-        );
-    }
-    ensure!(
-        secrets.get("chat-administrator").await?.data == token,
-        "the admin token has changed"
-    );
-    follow(
-        sandbox,
-        "kubectl delete statefulset,service,secret,pvc --selector app.kubernetes.io/instance=chat,timcluster.io/database=db-1",
-    )
-    .await?;
-    let is_gone = |object: &TimCluster| object.status.iter().all(|status| status.databases.len() == 1);
-    until_there(&cluster.api, "chat", "db-1 has left the status", is_gone)
-        .await
-        .map(drop)
 }
 
 /// Gives the cluster an address and a certificate that outlive it, and a bucket for backups.
@@ -310,19 +217,6 @@ async fn replace(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Re
     )
     .await?;
     Ok(())
-}
-
-/// Acknowledges a restore, which admits clients even if the withdrawal log was lost with the namespace.
-pub(super) async fn accept_loss(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> {
-    cluster.until_condition("DataIntact", "False", "").await?;
-    // The command fails while the operator replaces the pods, and until the repair has counted the loss.
-    let accepting = async {
-        while !sandbox.tim(&["acknowledge", "chat", "--yes"]).await?.success {
-            tokio::time::sleep(RETRY_PAUSE).await;
-        }
-        anyhow::Ok(())
-    };
-    while_progressing(accepting).await?
 }
 
 /// Ends the report of the restore. The announcement of a switchover takes the operator's other way to a node.

@@ -28,7 +28,7 @@ async fn site(mut cluster: TestCluster) -> Administered {
     Administered::start_on(cluster, &format!("{ALL_IN_D0}[backup]\ndirectory = {backups:?}")).await
 }
 
-async fn back_up(cluster: &TestCluster, name: &str) -> Backup {
+pub(super) async fn back_up(cluster: &TestCluster, name: &str) -> Backup {
     let mut control = Box::pin(operator::connect(cluster, 0)).await;
     let request = BackupRequest {
         name: name.to_owned(),
@@ -45,7 +45,7 @@ async fn back_up(cluster: &TestCluster, name: &str) -> Backup {
 }
 
 /// Empties a database under the running nodes, and waits until all of them report that.
-async fn lose(cluster: &TestCluster, index: usize) {
+pub(super) async fn lose(cluster: &TestCluster, index: usize) {
     let file = file(cluster, &format!("d{index}"));
     virtual_time::settle();
     let tables = sqlite::query(
@@ -68,7 +68,7 @@ async fn until_lost(cluster: &TestCluster, index: usize) {
 }
 
 /// Returns the refill's last state.
-async fn refill(site: &Administered, request: Value) -> Value {
+pub(super) async fn refill(site: &Administered, request: Value) -> Value {
     let (code, mut progress) = site.api("POST", PATH, request).await;
     assert_eq!(code, 200, "{progress}");
     let mut wait = Wait::start();

@@ -2,6 +2,7 @@
 
 #![allow(clippy::panic, clippy::print_stdout, reason = "tests")]
 
+mod drills;
 mod restores;
 mod site;
 mod walks;

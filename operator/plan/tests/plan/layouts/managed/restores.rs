@@ -69,7 +69,7 @@ fn a_restore_waits_for_the_pods_of_the_earlier_cluster() {
 /// The dimensions are what is lost, the backup's size, failed restores before the last step, and an operator
 /// that is killed at any write.
 #[test]
-fn drills_end_with_the_backup_or_with_the_earlier_data() {
+fn failed_restores_end_with_the_backup_or_with_the_earlier_data() {
     for seed in 0..24 {
         println!("seed {seed}");
         let mut random = StdRng::seed_from_u64(seed);

@@ -7,11 +7,12 @@ use serde_json::{Value, json};
 use tim_catalogue::{
     Report,
     kubernetes_databases::TEMPLATE_UNUSABLE,
-    storage::{BACKUP_NOT_FOUND, RESTORE_DOES_NOT_FIT, UNREACHABLE},
+    storage::{BACKUP_NOT_FOUND, DATABASE_EMPTY, RESTORE_DOES_NOT_FIT, UNREACHABLE},
 };
 use tim_crds::{
     TimCluster, TimClusterSpec, TimClusterStatus,
     cluster::{BalanceState, DatabaseState, ObjectKind},
+    labels::ANNOTATION_RECREATE,
 };
 use tim_plan::{
     Action, Observed, Plan,
@@ -57,6 +58,10 @@ pub(super) struct Site {
     is_restoring: bool,
     /// The databases with the data from before a restore. Only an administrator may delete them.
     pub(super) replaced: BTreeSet<String>,
+    /// The missing databases that `tim refill` has asked for.
+    requested: BTreeSet<String>,
+    /// The databases that were created again, and that the nodes refuse until their refill.
+    pub(super) emptied: BTreeSet<String>,
     /// The databases that the nodes are given.
     list: Vec<String>,
     /// When each database last held a slot or took part in a move.
@@ -92,6 +97,8 @@ impl Site {
             backup_needs: Some(1),
             is_restoring: false,
             replaced: BTreeSet::new(),
+            requested: BTreeSet::new(),
+            emptied: BTreeSet::new(),
             list: Vec::new(),
             used: BTreeMap::new(),
             created: BTreeSet::new(),
@@ -130,6 +137,14 @@ impl Site {
         self.cluster.spec.restore =
             serde_json::from_value(json!({"backupName": "monday", "s3": s3})).unwrap();
         self.is_restoring = true;
+    }
+
+    /// Does what `tim refill` does first if the database's object is missing.
+    pub(super) fn request_recreation(&mut self, name: &str) {
+        let request = managed::recreation::request(name, &self.world.observed.now.to_string());
+        let annotations = self.cluster.metadata.annotations.get_or_insert_default();
+        annotations.insert(ANNOTATION_RECREATE.to_owned(), request);
+        self.requested.insert(name.to_owned());
     }
 
     /// Plays the init container. Returns its error, or `None` if it is running or has succeeded.
@@ -211,6 +226,10 @@ impl Site {
     }
 
     fn is_up(&self, name: &str) -> bool {
+        self.responds(name) && !self.emptied.contains(name)
+    }
+
+    fn responds(&self, name: &str) -> bool {
         managed::number(name).is_none() || self.objects.get(name).is_some_and(|object| object.ready_in == 0)
     }
 
@@ -269,10 +288,17 @@ impl Site {
         let (open, down): (Vec<&String>, Vec<&String>) = self.list.iter().partition(|name| self.is_up(name));
         for report in observed.nodes.iter_mut().flat_map(|node| &mut node.report) {
             report.open_databases = open.iter().copied().cloned().collect();
-            let cause = |name: &&String| DatabaseCause {
-                database: (*name).clone(),
-                code: UNREACHABLE.code.into(),
-                details: format!("database {name} is down"),
+            let cause = |name: &&String| {
+                let (code, state) = if self.responds(name) {
+                    (DATABASE_EMPTY.code, "empty")
+                } else {
+                    (UNREACHABLE.code, "down")
+                };
+                DatabaseCause {
+                    database: (*name).clone(),
+                    code: code.into(),
+                    details: format!("database {name} is {state}"),
+                }
             };
             report.database_causes = down.iter().map(cause).collect();
         }
@@ -402,11 +428,15 @@ impl Site {
                 return;
             }
             managed::Action::Create(name) => {
-                assert!(
-                    !self.holders().contains(name),
-                    "{name} was replaced with an empty one"
-                );
-                assert!(self.created.insert(name.clone()), "{name} was created twice");
+                if self.requested.remove(name) {
+                    self.emptied.insert(name.clone());
+                } else {
+                    assert!(
+                        !self.holders().contains(name),
+                        "{name} was replaced with an empty one"
+                    );
+                    assert!(self.created.insert(name.clone()), "{name} was created twice");
+                }
                 let found = Found {
                     name: name.clone(),
                     template: managed::template_kind(&self.cluster).cloned(),
