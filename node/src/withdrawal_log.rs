@@ -23,7 +23,7 @@ const QUEUED_MAX: usize = 4_096;
 
 pub(crate) struct Log {
     pub(crate) stream: StreamId,
-    /// Only blocking threads lock it.
+    /// Only blocking threads wait for the lock.
     segments: Arc<parking_lot::Mutex<Segments>>,
     pub(crate) committed: Mutex<mpsc::Receiver<Committed>>,
     pub(crate) contacts: Contacts,
@@ -57,6 +57,17 @@ impl Log {
             bucket: Mutex::new(()),
             may_replay: watch::Sender::new(false),
         })
+    }
+
+    /// Reads what is in memory. That needs a blocking thread only while a file is being written.
+    pub(crate) async fn look<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Segments) -> T + Send + 'static,
+    ) -> Result<T, Report> {
+        if let Some(segments) = self.segments.try_lock() {
+            return Ok(read(&segments));
+        }
+        self.with(move |segments| Ok(read(segments))).await
     }
 
     /// Runs file operations on a blocking thread.

@@ -80,12 +80,14 @@ pub(crate) async fn write(node: &Layers) {
 async fn upkeep(node: &Layers) -> Result<(), Report> {
     let log = &node.withdrawals;
     let oldest_ms = clock::wall_ms() - AGE_MAX_MS;
-    let check = move |segments: &mut Segments| {
-        segments.reencrypt()?;
+    if log.look(Segments::has_older_key).await? {
+        log.with(Segments::reencrypt).await?;
+    }
+    let check = move |segments: &Segments| {
         let is_due = segments.coverage.trimming(BYTES_MAX, oldest_ms).is_some();
-        Ok((is_due, segments.needs_mark()))
+        (is_due, segments.needs_mark())
     };
-    let (is_due, needs_mark) = log.with(check).await?;
+    let (is_due, needs_mark) = log.look(check).await?;
     let mut mark = None;
     if is_due {
         // A wrong clock must not empty the log.
@@ -93,7 +95,7 @@ async fn upkeep(node: &Layers) -> Result<(), Report> {
         let now_ms = node.databases.expiry_ms(&database).await.unwrap_or(0);
         let oldest_ms = oldest_ms.min(now_ms - AGE_MAX_MS);
         mark = log
-            .with(move |segments| Ok(segments.coverage.trimming(BYTES_MAX, oldest_ms)))
+            .look(move |segments| segments.coverage.trimming(BYTES_MAX, oldest_ms))
             .await?;
     }
     if needs_mark || mark.is_some() {
@@ -122,7 +124,7 @@ pub(crate) async fn close(node: &Layers) {
 
 /// Records that other nodes' streams have ended.
 async fn end_streams(node: &Layers, streams: Vec<StreamId>, is_whole: bool) {
-    let marks = move |segments: &mut Segments| {
+    let marks = move |segments: &Segments| {
         let coverage = &segments.coverage;
         let open = streams.iter().filter_map(|stream| coverage.latest(*stream));
         let end = |segment| {
@@ -133,11 +135,9 @@ async fn end_streams(node: &Layers, streams: Vec<StreamId>, is_whole: bool) {
                 is_whole,
             })
         };
-        Ok(Vec::from_iter(
-            open.filter(|id| !coverage.has_ended(*id)).map(end),
-        ))
+        Vec::from_iter(open.filter(|id| !coverage.has_ended(*id)).map(end))
     };
-    let items = node.withdrawals.with(marks).await.unwrap_or_default();
+    let items = node.withdrawals.look(marks).await.unwrap_or_default();
     if !items.is_empty() {
         append(node, items).await;
     }

@@ -1,4 +1,4 @@
-//! The files of the withdrawal log on the node's volume. Every method blocks.
+//! The files of the withdrawal log on the node's volume. Reading and writing them blocks.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -261,6 +261,12 @@ impl Segments {
         self.encode(&mut piece, now_ms, &Item::Mark(end))?;
         self.add(&piece)?;
         Ok(vec![self.read(piece.id, 0)?])
+    }
+
+    /// Returns whether [`Self::reencrypt`] has work to do.
+    pub(crate) fn has_older_key(&self) -> bool {
+        let active = withdrawals::key_generation(&self.store);
+        self.generations.values().any(|oldest| *oldest < active)
     }
 
     /// Encrypts the segments that have an older storage key with the active one.

@@ -1,7 +1,7 @@
 //! Keeps a copy of the withdrawal log beside the backups. No withdrawal waits for it.
 
 use crate::layers::Layers;
-use crate::withdrawal_log::segments::Piece;
+use crate::withdrawal_log::segments::{Piece, Segments};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_backup::{LogCopy, LogObject};
@@ -30,10 +30,7 @@ pub(crate) async fn follow(node: &Layers) {
             node.health.decisions.clear(&storage::WITHDRAWAL_LOG_UNWRITABLE);
             continue;
         }
-        let mut own = log
-            .with(|segments| Ok(segments.objects()))
-            .await
-            .unwrap_or_default();
+        let mut own = log.look(Segments::objects).await.unwrap_or_default();
         own.retain(|object| object.id.stream == log.stream);
         let state = Some((config, own, node.databases.delivers_outbound()));
         if state == copied && Instant::now() < due {
@@ -80,7 +77,7 @@ pub(super) async fn exchange(node: &Layers) -> Result<(), Report> {
     if !node.databases.delivers_outbound() {
         return Ok(());
     }
-    for object in log.with(|segments| Ok(segments.objects())).await? {
+    for object in log.look(Segments::objects).await? {
         if newest.get(&object.id).is_none_or(|stored| *stored < object) {
             let mut frames = log
                 .with(move |segments| segments.read(object.id, 0))

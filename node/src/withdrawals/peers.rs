@@ -1,5 +1,5 @@
-//! Gives every node a copy of every stream. A node pushes each record before it acknowledges the withdrawal,
-//! and pulls what it has missed.
+//! Gives every node a copy of every stream. A node pushes each record as soon as it has written it, and
+//! pulls what it has missed.
 
 use super::{append, end_streams};
 use crate::layers::Layers;
@@ -97,7 +97,7 @@ async fn pull(node: &Layers, peer: NodeName, member: Member) -> Option<Contact> 
     let log = &node.withdrawals;
     let mut asked = None;
     let stream = loop {
-        let objects = log.with(|segments| Ok(segments.objects())).await.ok()?;
+        let objects = log.look(Segments::objects).await.ok()?;
         let ends = objects.iter().map(|object| Piece {
             id: object.id,
             offset: object.length,
@@ -114,7 +114,9 @@ async fn pull(node: &Layers, peer: NodeName, member: Member) -> Option<Contact> 
         };
         let bytes: usize = reply.missing.iter().map(|piece| piece.frames.len()).sum();
         let pieces = reply.missing;
-        log.with(move |segments| add_all(segments, pieces)).await.ok()?;
+        if bytes > 0 {
+            log.with(move |segments| add_all(segments, pieces)).await.ok()?;
+        }
         // The peer may keep offering segments that this node has trimmed, or cannot decrypt.
         if bytes < PAGE_BYTES || asked.replace(objects.clone()) == Some(objects) {
             break Some(StreamId(reply.stream));
@@ -221,7 +223,7 @@ async fn end_absent(
 ) {
     let log = &node.withdrawals;
     let mut heads = log
-        .with(|segments| Ok(segments.coverage.heads()))
+        .look(|segments| segments.coverage.heads())
         .await
         .unwrap_or_default();
     heads.retain(|id| id.stream != log.stream && !contacts.values().any(|one| one.stream == Some(id.stream)));

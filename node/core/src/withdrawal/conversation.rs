@@ -165,7 +165,7 @@ impl ConversationWithdrawal {
         let rooms = before
             .and_then(|before| before.room.as_ref())
             .zip(after.room.as_ref());
-        let changed = rooms.filter(|(before, after)| !std::sync::Arc::ptr_eq(before, after));
+        let changed = rooms.filter(|(before, after)| before != after);
         let access = changed.map(|(before, after)| (RoomAccess::of(before), RoomAccess::of(after)));
         let member = |row: &RoomMember| {
             MemberAccess::changed(rows_before.iter().find(|old| old.account == row.account), row)

@@ -126,13 +126,13 @@ impl Withdrawal {
         }
     }
 
-    /// Returns whether its request waits for the log. Messages and logins do not.
+    /// Returns whether its request waits for the log. Logins do not, and neither does a group commit, which
+    /// would delay the messages of other conversations.
     fn is_awaited(&self) -> bool {
-        match self {
-            Self::Conversation(record) => record.changes_access(),
-            Self::Concealed { .. } | Self::Token { .. } => false,
-            _ => true,
-        }
+        !matches!(
+            self,
+            Self::Conversation(_) | Self::Concealed { .. } | Self::Token { .. }
+        )
     }
 }
 
