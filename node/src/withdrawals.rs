@@ -14,7 +14,7 @@ use tim_core::id::Slot;
 use tim_core::withdrawal::{Mark, StreamId};
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect};
-use tim_store::withdrawals::{Committed, Item};
+use tim_store::withdrawals::{self, Committed, Item};
 
 /// The most commits that share one write.
 const BATCH_MAX: usize = 256;
@@ -100,6 +100,11 @@ async fn upkeep(node: &Layers) -> Result<(), Report> {
     }
     if needs_mark || mark.is_some() {
         append(node, Vec::from_iter(mark.map(Item::Mark))).await;
+    }
+    // An idle database's mark would stay before the gap, and its next failover would need an administrator.
+    let complete_ms = log.look(|segments| segments.coverage.complete_from_ms()).await?;
+    if complete_ms <= clock::wall_ms() {
+        withdrawals::outdate_marks(node.databases.store(), complete_ms);
     }
     Ok(())
 }

@@ -319,6 +319,7 @@ impl Timeline {
             let mut record = Record::new(known.database.clone(), rewind);
             record.abandoned = next.mark;
             record.replayed = Some(0);
+            record.replay_from_ms = self.replay_from_ms(&known.database);
             if undone.is_some_and(|first| !next.ledger.undo(&known.database, first)) {
                 record.state = State::Undone;
             }
@@ -351,6 +352,17 @@ impl Timeline {
                     .is_none()
         });
         left.map(|record| record.rewind.epoch)
+    }
+
+    /// Returns the time after which this copy may lack withdrawals. Its own records show which replays it has.
+    fn replay_from_ms(&self, database: &DatabaseName) -> i64 {
+        let lacking = self
+            .ledger
+            .awaiting_replay()
+            .filter(|record| record.involves(database));
+        lacking
+            .map(|record| record.replay_from_ms)
+            .fold(self.marked_ms, i64::min)
     }
 
     /// Returns a new rewind, and the time from which its repair must scan.

@@ -101,7 +101,7 @@ pub(crate) async fn follow(node: &Layers) {
 }
 
 async fn gap(node: &Layers, record: &Record, pulled: &Pulled) -> Result<Option<Gap>, Report> {
-    let since_ms = record.rewind.intact_ms;
+    let since_ms = record.replay_from_ms;
     let live = pulled.live.clone();
     node.withdrawals
         .with(move |segments| Ok(segments.coverage.gap(since_ms, &live)))
@@ -109,10 +109,10 @@ async fn gap(node: &Layers, record: &Record, pulled: &Pulled) -> Result<Option<G
 }
 
 fn incomplete(record: &Record, gap: Option<Gap>) -> Report {
-    let after = |at_ms: i64| at_ms.saturating_sub(record.rewind.intact_ms).max(0) / 1_000;
+    let after = |at_ms: i64| at_ms.saturating_sub(record.replay_from_ms).max(0) / 1_000;
     let reason = match gap {
         None => "a node of an earlier release is running, which logs no withdrawals".to_owned(),
-        Some(Gap::BeginsAt(_)) if record.rewind.intact_ms <= 0 => "the age of its data is unknown".to_owned(),
+        Some(Gap::BeginsAt(_)) if record.replay_from_ms <= 0 => "the age of its data is unknown".to_owned(),
         Some(Gap::BeginsAt(at_ms)) => {
             format!("the withdrawal log lacks the {} s after that", after(at_ms) + 1)
         }
@@ -159,7 +159,7 @@ async fn attempt(
     let mut names = vec![record.database.clone()];
     names.extend(record.stand_ins.keys().cloned());
     for name in &names {
-        count += replay_into(node, name, record.rewind.intact_ms).await?;
+        count += replay_into(node, name, record.replay_from_ms).await?;
     }
     if !is_complete {
         let heads = node
@@ -181,7 +181,7 @@ async fn attempt(
 
 /// Returns the number of records that concern the database's ranges.
 #[tim_macros::boxed]
-async fn replay_into(node: &Layers, name: &DatabaseName, intact_ms: i64) -> Result<usize, Report> {
+async fn replay_into(node: &Layers, name: &DatabaseName, from_ms: i64) -> Result<usize, Report> {
     let databases = &node.databases;
     if !databases.declared().contains(name) && databases.map().ranges_of(name).next().is_none() {
         return Ok(0);
@@ -199,13 +199,13 @@ async fn replay_into(node: &Layers, name: &DatabaseName, intact_ms: i64) -> Resu
     })?;
     let mut fences = database.fences().await.map_err(|error| error.report())?;
     fences.retain(|fence| matches!(fence.state, FenceState::Open | FenceState::Closing(_)));
-    let logged = read(node, fences, intact_ms.saturating_sub(CLOCK_MARGIN_MS)).await?;
+    let logged = read(node, fences, from_ms.saturating_sub(CLOCK_MARGIN_MS)).await?;
     let mut lanes = Vec::new();
     for lane in 0..LANES {
         let records = logged
             .iter()
             .filter(|one| one.withdrawal.slot().0 as usize % LANES == lane);
-        lanes.push(replay_lane(node, &database, records.collect(), intact_ms));
+        lanes.push(replay_lane(node, &database, records.collect(), from_ms));
     }
     withdrawals::replaying(try_join_all(lanes)).await?;
     Ok(logged.len())
@@ -247,10 +247,10 @@ async fn replay_lane(
     node: &Layers,
     database: &Database,
     records: Vec<&Logged>,
-    intact_ms: i64,
+    from_ms: i64,
 ) -> Result<(), Report> {
     for logged in records {
-        match repeat(node, database, logged, logged.at_ms > intact_ms).await {
+        match repeat(node, database, logged, logged.at_ms > from_ms).await {
             // A damaged row gives no access, and must not keep the database closed.
             Err(report) if *report.cause() == storage::DAMAGED_ROW => {
                 tracing::warn!(

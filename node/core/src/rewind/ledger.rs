@@ -12,6 +12,7 @@ const DATABASE_RECORDS_MAX: usize = 16;
 const RECORDS_MAX: usize = 256;
 const ACKNOWLEDGED: &str = "acknowledged";
 const REPLAYED: &str = "replayed=";
+const REPLAY_FROM: &str = "from=";
 const DAY_SECONDS: u64 = 86_400;
 
 /// Whether a rewind's loss is final. Of two copies of a record, the later variant wins.
@@ -55,6 +56,9 @@ pub struct Record {
     /// For how many of the involved databases the withdrawal log has been replayed. `None` if a node without
     /// that log declared the rewind.
     pub replayed: Option<usize>,
+    /// The Unix time in milliseconds after which the database may lack withdrawals. Unlike the rewind's intact
+    /// time, it does not cover an earlier rewind whose replay the database has.
+    pub replay_from_ms: i64,
 }
 
 impl Record {
@@ -70,6 +74,7 @@ impl Record {
             has_writes: false,
             stand_ins: BTreeMap::new(),
             replayed: None,
+            replay_from_ms: rewind.intact_ms,
         }
     }
 
@@ -123,6 +128,7 @@ impl Record {
         self.is_acknowledged |= other.is_acknowledged;
         self.has_writes |= other.has_writes;
         self.replayed = self.replayed.max(other.replayed);
+        self.replay_from_ms = self.replay_from_ms.min(other.replay_from_ms);
         for (database, epoch) in &other.stand_ins {
             self.add_stand_in(database, *epoch);
         }
@@ -152,6 +158,10 @@ impl Record {
             replayed: words
                 .clone()
                 .find_map(|word| word.strip_prefix(REPLAYED)?.parse().ok()),
+            replay_from_ms: words
+                .clone()
+                .find_map(|word| word.strip_prefix(REPLAY_FROM)?.parse().ok())
+                .unwrap_or(rewind.intact_ms),
             stand_ins: words.filter_map(stand_in).collect(),
         })
     }
@@ -204,6 +214,9 @@ impl fmt::Display for Ledger {
             }
             if let Some(count) = record.replayed {
                 write!(formatter, " {REPLAYED}{count}")?;
+            }
+            if record.replay_from_ms != rewind.intact_ms {
+                write!(formatter, " {REPLAY_FROM}{}", record.replay_from_ms)?;
             }
             writeln!(formatter)?;
         }

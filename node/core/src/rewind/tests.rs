@@ -120,6 +120,24 @@ fn failover_soon_after_a_restore_still_shows_the_restore() {
     assert_eq!(after(REPAIR_SETTLES_MS), (Cause::Failover, NOW_MS));
 }
 
+#[test]
+fn failover_repeats_the_replay_of_a_restore_only_if_the_standby_lacks_it() {
+    let from_ms = |row: &Timeline, millis| {
+        let known = Known {
+            now_ms: NOW_MS + millis,
+            ..known(1)
+        };
+        let ledger = row.settled(&server("7 2", false), &known).ledger;
+        assert_eq!(Ledger::parse(&ledger.to_string()), ledger);
+        ledger.records().last().unwrap().replay_from_ms
+    };
+    let mut row = Timeline::restored(&name(0), server("7 1", false), NOW_MS.unsigned_abs() / 1_000, 5);
+    assert_eq!(from_ms(&row, REPAIR_SETTLES_MS), 5);
+    let replayed = row.ledger.records()[0].after_replay();
+    row.ledger.merge(&[replayed]);
+    assert_eq!(from_ms(&row, 600_000), NOW_MS);
+}
+
 fn row_at(mark: u64) -> Timeline {
     Timeline {
         mark: HighWaterMark(mark),

@@ -191,15 +191,32 @@ impl Coverage {
         Some(Mark::Trimmed { below_ms, through_ms })
     }
 
+    fn begins_ms(&self) -> i64 {
+        let first_ms = self.segments.keys().next().map_or(i64::MAX, |id| id.start_ms);
+        let begins_ms = self.trimmed.map_or(first_ms, |(_, through_ms)| through_ms);
+        begins_ms.max(self.missed_ms.unwrap_or(i64::MIN))
+    }
+
+    /// Returns the time from which there is no [gap](Self::gap), as long as each stream is live or has ended.
+    #[must_use]
+    pub fn complete_from_ms(&self) -> i64 {
+        let mut last_gap_ms = i64::MIN;
+        for id in self.heads() {
+            last_gap_ms = last_gap_ms.max(self.ends.get(&id).copied().unwrap_or(i64::MIN));
+        }
+        for (id, (length, at_ms)) in &self.required {
+            if !self.is_trimmed(*id) && self.length(*id) < *length {
+                last_gap_ms = last_gap_ms.max(*at_ms);
+            }
+        }
+        self.begins_ms().max(last_gap_ms.saturating_add(1))
+    }
+
     /// Returns why withdrawals since a time may be missing. The `live` streams have just been copied from
     /// their nodes.
     #[must_use]
     pub fn gap(&self, since_ms: i64, live: &BTreeSet<StreamId>) -> Option<Gap> {
-        let first_ms = self.segments.keys().next().map_or(i64::MAX, |id| id.start_ms);
-        let begins_ms = self.trimmed.map_or(first_ms, |(_, through_ms)| through_ms);
-        let begins_ms = self
-            .missed_ms
-            .map_or(begins_ms, |missed_ms| missed_ms.max(begins_ms));
+        let begins_ms = self.begins_ms();
         if begins_ms > since_ms {
             return Some(Gap::BeginsAt(begins_ms));
         }

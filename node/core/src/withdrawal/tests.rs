@@ -39,6 +39,11 @@ fn log_is_complete_only_from_its_start_and_without_an_open_stream() {
         let mut log = two_streams();
         log.add(segment(100, A), 20, 200, mark);
         assert_eq!(log.gap(since_ms, &live), expected, "{mark:?}");
+        let has_ended = log.has_ended(segment(110, B));
+        let live = BTreeSet::from([A, if has_ended { A } else { B }]);
+        let from_ms = log.complete_from_ms();
+        assert_eq!(log.gap(from_ms, &live), None, "{mark:?}");
+        assert_ne!(log.gap(from_ms - 1, &live), None, "{mark:?}");
     }
     // A node that starts again opens its stream.
     let mut log = two_streams();

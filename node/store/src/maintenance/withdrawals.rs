@@ -4,6 +4,8 @@ mod conversation;
 mod frame;
 mod replay;
 
+use std::sync::atomic::Ordering;
+
 use tokio::sync::mpsc;
 
 use crate::sql::store::Store;
@@ -20,10 +22,19 @@ pub fn attach(store: &Store, log: mpsc::Sender<Committed>) {
 /// From now on, closes each rewound database until its replay. Call it before the first client, but after the
 /// migrations that a replay needs.
 pub fn close_rewound(store: &Store) {
-    store
-        .shared
-        .closes_rewound
-        .store(true, std::sync::atomic::Ordering::SeqCst);
+    store.shared.closes_rewound.store(true, Ordering::SeqCst);
+}
+
+/// Has the high-water mark of each database raised soon, if it last rose before `time_ms`.
+pub fn outdate_marks(store: &Store, time_ms: i64) {
+    for name in store.databases() {
+        if let Ok(database) = store.database(&name) {
+            let seen = &database.inner.timeline;
+            if (1..time_ms).contains(&seen.marked_ms()) {
+                seen.has_writes.store(true, Ordering::Relaxed);
+            }
+        }
+    }
 }
 
 /// Logs a withdrawal that has taken several transactions.
