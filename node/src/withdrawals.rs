@@ -3,6 +3,7 @@
 
 pub(crate) mod bucket;
 pub(crate) mod import;
+mod order;
 pub(crate) mod peers;
 pub(crate) mod replay;
 

@@ -3,15 +3,16 @@
 //! Every node that sees a closed database replays. No record undoes a later change, so they need no
 //! coordination, and the first to finish opens the database.
 
+use super::order::{self, Logged};
 use super::peers::{self, Pulled};
 use super::{bucket, end_streams};
 use crate::layers::Layers;
 use futures::future::try_join_all;
 use std::time::Duration;
 use tim_catalogue::{Report, storage};
-use tim_core::id::{AccountId, DatabaseName, Epoch};
+use tim_core::id::{AccountId, DatabaseName};
 use tim_core::rewind::{Ledger, Record};
-use tim_core::withdrawal::Gap;
+use tim_core::withdrawal::{ConversationWithdrawal, Gap};
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_service::accounts::deletion::repeat_erasure;
 use tim_store::withdrawals::{self, Item, Withdrawal};
@@ -32,14 +33,6 @@ const BUCKET_INTERVAL: Duration = Duration::from_secs(30);
 const BUCKET_LIMIT: Duration = Duration::from_secs(10);
 /// How long a starting node waits for a replay before it serves the other databases.
 const START_LIMIT: Duration = Duration::from_secs(10);
-
-/// A withdrawal to repeat.
-struct Logged {
-    withdrawal: Withdrawal,
-    at_ms: i64,
-    /// The epoch of its range.
-    epoch: Epoch,
-}
 
 /// Lets the replay begin, and waits until it has ended or needs an administrator.
 #[tim_macros::boxed]
@@ -200,18 +193,20 @@ async fn replay_into(node: &Layers, name: &DatabaseName, from_ms: i64) -> Result
     let mut fences = database.fences().await.map_err(|error| error.report())?;
     fences.retain(|fence| matches!(fence.state, FenceState::Open | FenceState::Closing(_)));
     let logged = read(node, fences, from_ms.saturating_sub(CLOCK_MARGIN_MS)).await?;
-    let mut lanes = Vec::new();
-    for lane in 0..LANES {
-        let records = logged
-            .iter()
-            .filter(|one| one.withdrawal.slot().0 as usize % LANES == lane);
-        lanes.push(replay_lane(node, &database, records.collect(), from_ms));
+    let count = logged.len();
+    let mut lanes: [Vec<Logged>; LANES] = Default::default();
+    for one in logged {
+        lanes[one.withdrawal.slot().0 as usize % LANES].push(one);
     }
-    withdrawals::replaying(try_join_all(lanes)).await?;
-    Ok(logged.len())
+    let mut replays = Vec::new();
+    for lane in lanes {
+        replays.push(replay_lane(node, &database, lane, from_ms));
+    }
+    withdrawals::replaying(try_join_all(replays)).await?;
+    Ok(count)
 }
 
-/// Returns the withdrawals in some ranges since a time, the oldest first.
+/// Returns the withdrawals in some ranges since a time, in the order of their replay.
 async fn read(node: &Layers, fences: Vec<Fence>, since_ms: i64) -> Result<Vec<Logged>, Report> {
     let reading = node.withdrawals.with(move |segments| {
         let mut logged = Vec::new();
@@ -232,12 +227,7 @@ async fn read(node: &Layers, fences: Vec<Fence>, since_ms: i64) -> Result<Vec<Lo
                 }));
             }
         }
-        // A conversation's timestamps rise even if its next home has a slower clock.
-        logged.sort_by_key(|one| match &one.withdrawal {
-            Withdrawal::Conversation(record) => record.timestamp_ns,
-            _ => one.at_ms.saturating_mul(1_000_000),
-        });
-        Ok(logged)
+        Ok(order::arrange(logged))
     });
     reading.await
 }
@@ -246,50 +236,79 @@ async fn read(node: &Layers, fences: Vec<Fence>, since_ms: i64) -> Result<Vec<Lo
 async fn replay_lane(
     node: &Layers,
     database: &Database,
-    records: Vec<&Logged>,
+    records: Vec<Logged>,
     from_ms: i64,
 ) -> Result<(), Report> {
-    for logged in records {
-        match repeat(node, database, logged, logged.at_ms > from_ms).await {
+    let mut pending = order::groups(&records);
+    pending.reverse();
+    while let Some(group) = pending.pop() {
+        match repeat(node, database, group, from_ms).await {
+            Ok(()) => {}
+            Err(report) if *report.cause() != storage::DAMAGED_ROW => return Err(report),
+            Err(_) if group.len() > 1 => pending.extend(group.chunks(1).rev()),
             // A damaged row gives no access, and must not keep the database closed.
-            Err(report) if *report.cause() == storage::DAMAGED_ROW => {
+            Err(report) => {
                 tracing::warn!(
                     code = report.cause().code,
                     "a withdrawal cannot be replayed: {}",
                     report.observed()
                 );
             }
-            result => result?,
         }
     }
     Ok(())
 }
 
-async fn repeat(node: &Layers, database: &Database, logged: &Logged, is_missing: bool) -> Result<(), Report> {
-    let withdrawal = &logged.withdrawal;
-    if let Withdrawal::Traces(deleted, conversation, listed) = withdrawal {
-        let accounts = &node.service.accounts;
-        return repeat_erasure(accounts, deleted, (conversation, listed.as_ref()), is_missing).await;
+/// Repeats one of the [`order::groups`].
+#[tim_macros::boxed]
+async fn repeat(node: &Layers, database: &Database, group: &[Logged], from_ms: i64) -> Result<(), Report> {
+    let Some(last) = group.last() else {
+        return Ok(());
+    };
+    let is_missing = last.at_ms > from_ms;
+    match &last.withdrawal {
+        Withdrawal::Traces(deleted, conversation, listed) => {
+            // A later entry shows that the database has the erasure, and may be the next owner's.
+            let newest_ns = withdrawals::newest_ns(database, last.epoch, conversation).await;
+            let newest_ms = newest_ns.map_err(|error| error.report())? / 1_000_000;
+            let is_missing = is_missing && newest_ms <= last.at_ms;
+            let accounts = &node.service.accounts;
+            repeat_erasure(accounts, deleted, (conversation, listed.as_ref()), is_missing).await
+        }
+        Withdrawal::Conversation(record) => {
+            let records = Vec::from_iter(group.iter().filter_map(Logged::in_conversation).cloned());
+            let repeated = withdrawals::replay_conversation(database, last.epoch, &records).await;
+            repeated.map_err(|error| error.report())?;
+            if is_missing {
+                list_block(node, record).await;
+            }
+            Ok(())
+        }
+        withdrawal => {
+            let mailboxes = node.service.mailboxes.context();
+            let repeated =
+                withdrawals::replay(database, last.epoch, withdrawal, is_missing, &mailboxes).await;
+            repeated.map_err(|error| error.report())
+        }
     }
-    let mailboxes = node.service.mailboxes.context();
-    let repeated = withdrawals::replay(database, logged.epoch, withdrawal, is_missing, &mailboxes).await;
-    repeated.map_err(|error| error.report())?;
-    // The block of an account that had no conversation with its blocker must be listed, to be lifted.
-    if let Withdrawal::Conversation(record) = withdrawal
-        && let Some([one, other]) = record.blocked_between().filter(|_| is_missing)
-    {
-        let entry = |account: &AccountId, peer: &AccountId| {
-            let listed = ListedConversation {
-                conversation: record.conversation,
-                what: Listed::Direct(peer.clone()),
-            };
-            (account.clone(), listed)
+}
+
+/// The block of an account that had no conversation with its blocker must be listed, to be lifted.
+#[tim_macros::boxed]
+async fn list_block(node: &Layers, record: &ConversationWithdrawal) {
+    let Some([one, other]) = record.blocked_between() else {
+        return;
+    };
+    let entry = |account: &AccountId, peer: &AccountId| {
+        let listed = ListedConversation {
+            conversation: record.conversation,
+            what: Listed::Direct(peer.clone()),
         };
-        // The lists' databases may be down, and the block holds without them.
-        _ = node
-            .databases
-            .list_all(&[entry(one, other), entry(other, one)])
-            .await;
-    }
-    Ok(())
+        (account.clone(), listed)
+    };
+    // The lists' databases may be down, and the block holds without them.
+    _ = node
+        .databases
+        .list_all(&[entry(one, other), entry(other, one)])
+        .await;
 }

@@ -12,7 +12,7 @@ use crate::sql::store::Store;
 
 pub use crate::sql::withdrawal::{AccountAccess, Committed, Deleted, Withdrawal, replaying};
 pub use frame::{Frame, Item, decode, encode, key_generation, log_name, reencrypt};
-pub use replay::replay;
+pub use replay::{newest_ns, replay, replay_conversation};
 
 /// Sends the withdrawals of all later commits to `log`. Only the first call has an effect.
 pub fn attach(store: &Store, log: mpsc::Sender<Committed>) {

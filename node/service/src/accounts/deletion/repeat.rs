@@ -33,9 +33,11 @@ pub async fn repeat_erasure(
     let deletion = &deleted.repeated();
     let account = &deleted.account;
     // A free ID may have a new owner, whose data must stay if the database has the erasure.
-    let rows = databases.find_accounts(std::slice::from_ref(account)).await?;
-    if !is_missing && rows.first() != Some(&AccountRow::Deleted) {
-        return Ok(());
+    if !is_missing {
+        let rows = databases.find_accounts(std::slice::from_ref(account)).await?;
+        if rows.first() != Some(&AccountRow::Deleted) {
+            return Ok(());
+        }
     }
     match listed {
         None => {

@@ -1,10 +1,11 @@
 //! Repeats a logged withdrawal, unless the database has it or something later.
 
-use tim_core::conversation::MemberState;
+use tim_core::conversation::{ConversationState, MemberState};
 use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Epoch};
 use tim_core::invitation_code::Code;
 use tim_core::mailbox::{Context, Operation};
 use tim_core::placement;
+use tim_core::withdrawal::ConversationWithdrawal;
 
 use super::{Deleted, Withdrawal, conversation};
 use crate::operations::account;
@@ -32,6 +33,9 @@ pub async fn replay(
 ) -> Result<(), StoreError> {
     let admitted = match withdrawal {
         Withdrawal::Traces(..) => Vec::new(),
+        Withdrawal::Conversation(record) => {
+            return replay_conversation(database, epoch, std::slice::from_ref(record.as_ref())).await;
+        }
         Withdrawal::Devices(id, withdrawn) => {
             account::change_devices::<()>(database, epoch, id, &|list, _| list.repeat_withdrawal(withdrawn))
                 .await?;
@@ -82,6 +86,62 @@ pub async fn replay(
     })
 }
 
+/// Repeats commits in one conversation, all in one transaction. Safe to repeat.
+#[tim_macros::boxed]
+pub async fn replay_conversation(
+    database: &Database,
+    epoch: Epoch,
+    records: &[ConversationWithdrawal],
+) -> Result<(), StoreError> {
+    let repeated = database.transact(Access::Write, async |transaction| {
+        repeat_commits(transaction, epoch, records).await
+    });
+    repeated.await
+}
+
+#[tim_macros::boxed]
+async fn repeat_commits(
+    transaction: &mut Transaction,
+    epoch: Epoch,
+    records: &[ConversationWithdrawal],
+) -> Result<(), StoreError> {
+    if let Some(first) = records.first() {
+        transaction
+            .admit_one(&first.conversation.0, epoch, Access::Write)
+            .await?;
+    }
+    for record in records {
+        conversation::repeat(transaction, record).await?;
+    }
+    Ok(())
+}
+
+/// Returns the timestamp of a conversation's newest entry, or 0.
+#[tim_macros::boxed]
+pub async fn newest_ns(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+) -> Result<i64, StoreError> {
+    let stored = state_of(database, epoch, conversation).await?;
+    Ok(stored.map_or(0, |stored| stored.last_timestamp_ns))
+}
+
+#[tim_macros::boxed]
+async fn state_of(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+) -> Result<Option<ConversationState>, StoreError> {
+    let stored = database.transact(Access::Write, async |transaction| {
+        transaction
+            .admit_one(&conversation.0, epoch, Access::Write)
+            .await?;
+        tables::conversation::lock(transaction, conversation).await
+    });
+    Ok(stored.await?.map(|(state, _)| state))
+}
+
 #[tim_macros::boxed]
 async fn repeat_in(
     transaction: &mut Transaction,
@@ -95,7 +155,6 @@ async fn repeat_in(
         | Withdrawal::Keys(account, _)
         | Withdrawal::Deletion(Deleted { account, .. })
         | Withdrawal::Push { account, .. } => account.as_bytes(),
-        Withdrawal::Conversation(record) => &record.conversation.0,
         Withdrawal::Token { slot, key, version } => {
             transaction.admit_slot(*slot, epoch, Access::Write).await?;
             let row = transaction.lock::<entity::Token>((*slot, *key)).await?;
@@ -131,7 +190,6 @@ async fn repeat_in(
             class,
             registered_ms,
         } => push::remove_older(transaction, account, *class, *registered_ms).await,
-        Withdrawal::Conversation(record) => conversation::repeat(transaction, record).await,
         _ => Ok(()),
     }
 }
@@ -183,16 +241,9 @@ async fn conceal(
     newest_ns: i64,
     state: &[u8],
 ) -> Result<Vec<Admitted<()>>, StoreError> {
-    let stored = database.transact(Access::Write, async |transaction| {
-        transaction
-            .admit_one(&conversation.0, epoch, Access::Write)
-            .await?;
-        tables::conversation::lock(transaction, conversation).await
-    });
-    let stored = stored
-        .await?
-        .filter(|(stored, _)| stored.last_timestamp_ns <= newest_ns);
-    let Some(((stored, _), state)) = stored.zip(MemberState::decode(state)) else {
+    let stored = state_of(database, epoch, conversation).await?;
+    let stored = stored.filter(|stored| stored.last_timestamp_ns <= newest_ns);
+    let Some((stored, state)) = stored.zip(MemberState::decode(state)) else {
         return Ok(Vec::new());
     };
     let id = MemberStateId {

@@ -226,8 +226,22 @@ pub(super) async fn write_merged_keys(
     let rekey_pending = before
         .as_ref()
         .is_none_or(|row| row.rekey_pending || row.keys.version.generation() != keys.version.generation());
+    log_replaced(transaction, id, before.as_ref().map(|row| row.keys.version), keys);
     let version = before.map_or(1, |row| row.version + 1);
     write_keys(transaction, id, keys, rekey_pending, version).await
+}
+
+/// Only a new generation ends a device's access. Other writes are frequent and large, and devices repeat them.
+fn log_replaced(
+    transaction: &mut Transaction,
+    id: &AccountId,
+    before: Option<KeysVersion>,
+    keys: &AccountKeys,
+) {
+    if before.is_some_and(|before| before.generation() != keys.version.generation()) {
+        let withdrawal = Withdrawal::Keys(id.clone(), Box::new(keys.clone()));
+        transaction.withdrawals.push(withdrawal);
+    }
 }
 
 pub(super) fn keeps_history(database: &Database) -> bool {
@@ -260,6 +274,7 @@ async fn put_keys_in(
         let row_version = before.as_ref().map_or(1, |row| row.version + 1);
         let replaced = before.map(|row| row.keys).filter(|_| current.is_some());
         let keys = AccountKeys::updated(replaced, update, version);
+        log_replaced(transaction, id, current, &keys);
         write_keys(transaction, id, &keys, rekey_pending, row_version).await?;
         owe(transaction, id, None).await?;
     }
@@ -309,11 +324,6 @@ async fn write_keys(
     rekey_pending: bool,
     version: i64,
 ) -> Result<(), StoreError> {
-    if rekey_pending && version > 1 {
-        transaction
-            .withdrawals
-            .push(Withdrawal::Keys(id.clone(), Box::new(keys.clone())));
-    }
     let database = &transaction.database;
     let key = database.keys().account(id);
     let history = if keeps_history(database) {
