@@ -96,6 +96,8 @@ mod tests {
                 members: Vec::new(),
                 erased: Vec::new(),
                 edited: Vec::new(),
+                reactions: Vec::new(),
+                unpinned: Vec::new(),
             }))
         };
         let withdrawals = [ban(), relations(2), deletion, ban(), relations(5)];

@@ -31,7 +31,9 @@ pub struct Reaction {
 }
 
 impl Reaction {
-    fn place(&self) -> Option<Seq> {
+    /// Returns the `seq` of its entry.
+    #[must_use]
+    pub fn place(&self) -> Option<Seq> {
         // An imported reaction has no entry.
         self.seq.or(self.mid.as_seq()).filter(|seq| *seq != Seq(0))
     }
@@ -77,6 +79,18 @@ impl Annotations {
         };
         self.reactions.insert(entry.sender.clone(), reaction);
         other.filter(|other| *other != entry.seq)
+    }
+
+    /// Returns the accounts whose reaction `after` has removed or replaced.
+    #[must_use]
+    pub fn erased_reactions(&self, after: &Self) -> Vec<AccountId> {
+        let mut accounts = Vec::new();
+        for (account, reaction) in &self.reactions {
+            if !reaction.body.is_empty() && after.reactions.get(account) != Some(reaction) {
+                accounts.push(account.clone());
+            }
+        }
+        accounts
     }
 
     /// Returns the `seq` of the entry that holds the current content, if the message was edited.

@@ -70,6 +70,11 @@ impl Pins {
         Ok(())
     }
 
+    /// Unpins a message, and returns whether it was pinned.
+    pub fn unpin(&mut self, mid: Mid, now_ns: i64) -> bool {
+        self.change(PinChange { mid, pinned: false }, now_ns).is_ok()
+    }
+
     /// Adds another data centre's changes. The order does not matter.
     pub(super) fn merge(&mut self, other: &Self) {
         for (mid, change) in &other.changes {

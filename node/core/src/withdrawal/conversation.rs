@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversation::{
     ConversationState, Mandates, Relation, Relations, Room, RoomMember, RoomSettings, Side, Standing,
 };
-use crate::id::{AccountId, ConversationId, MessageKey, Seq};
+use crate::id::{AccountId, ConversationId, MessageKey, Mid, Seq};
 
 /// A room's leaders and settings. It is stored with postcard, so its fields are fixed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -148,11 +148,14 @@ pub struct ConversationWithdrawal {
     pub erased: Vec<(Seq, MessageKey)>,
     /// The messages that were edited. The log keeps no content, so a replay erases them.
     pub edited: Vec<(Seq, MessageKey)>,
+    /// The messages, each with an account whose reaction was removed or replaced.
+    pub reactions: Vec<(Seq, MessageKey, AccountId)>,
+    pub unpinned: Vec<Mid>,
 }
 
 impl ConversationWithdrawal {
     /// Compares the states and member rows around a commit. `parties` are the accounts of a direct
-    /// conversation. The caller adds the messages.
+    /// conversation. The caller adds the messages and reactions.
     #[must_use]
     pub fn between(
         (conversation, parties): (ConversationId, Option<[&AccountId; 2]>),
@@ -170,6 +173,13 @@ impl ConversationWithdrawal {
         let member = |row: &RoomMember| {
             MemberAccess::changed(rows_before.iter().find(|old| old.account == row.account), row)
         };
+        let mut unpinned = Vec::new();
+        for old in rows_before.iter().filter(|old| old.account.is_reserved()) {
+            if let Some(row) = rows.iter().find(|row| row.account == old.account) {
+                let is_gone = |mid: &Mid| row.pins.messages().all(|kept| kept != *mid);
+                unpinned.extend(old.pins.messages().filter(is_gone));
+            }
+        }
         Self {
             conversation,
             timestamp_ns: after.last_timestamp_ns,
@@ -178,10 +188,12 @@ impl ConversationWithdrawal {
             members: rows.iter().filter_map(member).collect(),
             erased: Vec::new(),
             edited: Vec::new(),
+            reactions: Vec::new(),
+            unpinned,
         }
     }
 
-    /// Returns whether it changes more than messages.
+    /// Returns whether it changes more than messages, reactions and pins.
     #[must_use]
     pub fn changes_access(&self) -> bool {
         self.relations.is_some() || self.room.is_some() || !self.members.is_empty()
@@ -190,7 +202,8 @@ impl ConversationWithdrawal {
     /// Returns whether there is nothing to log.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        !self.changes_access() && self.erased.is_empty() && self.edited.is_empty()
+        let count = self.erased.len() + self.edited.len() + self.reactions.len() + self.unpinned.len();
+        count == 0 && !self.changes_access()
     }
 
     /// Returns the accounts of a direct conversation in which one has blocked the other.

@@ -2,7 +2,7 @@
 //! have received the lost one.
 
 use tim_core::conversation::{Annotations, ConversationState, EntryKind, RoomMember};
-use tim_core::id::{ConversationId, MessageKey, Seq};
+use tim_core::id::{AccountId, ConversationId, MessageKey, Seq};
 use tim_core::withdrawal::ConversationWithdrawal;
 
 use crate::operations::erase::replace_room;
@@ -29,7 +29,13 @@ pub(super) async fn repeat(
     // A message's key tells it from a later one with its number, so an erasure needs no other check.
     let edited: &[(Seq, MessageKey)] = if is_lost { &record.edited } else { &[] };
     for (seq, key) in [&record.erased[..], edited].concat() {
-        is_changed |= erase_message(transaction, id, &state, seq, key).await?;
+        is_changed |= erase_entry(transaction, id, &state, seq, Some(key)).await?;
+    }
+    if is_lost {
+        for (seq, key, account) in &record.reactions {
+            is_changed |= erase_reaction(transaction, id, &state, (*seq, *key), account).await?;
+        }
+        is_changed |= unpin(transaction, record, &state).await?;
     }
     let mut relations = state.relations;
     if is_lost && is_room {
@@ -53,14 +59,15 @@ pub(super) async fn repeat(
     }
 }
 
-/// Erases a message with its edits and reactions. Returns whether it was there.
+/// Erases an entry with its edits and reactions, unless it is not the given `message`. Returns whether it was
+/// there.
 #[tim_macros::boxed]
-async fn erase_message(
+async fn erase_entry(
     transaction: &mut Transaction,
     id: &ConversationId,
     state: &ConversationState,
     seq: Seq,
-    message: MessageKey,
+    message: Option<MessageKey>,
 ) -> Result<bool, StoreError> {
     let key = transaction.database.key_of(id);
     let version = state.version.next().0.cast_signed();
@@ -78,7 +85,9 @@ async fn erase_message(
             continue;
         };
         let (known, entry) = transaction.database.known_entry(&key.1, stored)?;
-        if entry.kind == EntryKind::Tombstone || (next == seq && entry.key != message) {
+        if entry.kind == EntryKind::Tombstone
+            || (next == seq && message.is_some_and(|message| entry.key != message))
+        {
             continue;
         }
         let content = (&entry.erased(), known.content_hash);
@@ -105,6 +114,77 @@ async fn erase_message(
         return Ok(false);
     }
     log::replace(transaction, tombstones).await.map(|()| true)
+}
+
+/// Erases an account's reaction to a message. Returns whether it had one.
+#[tim_macros::boxed]
+async fn erase_reaction(
+    transaction: &mut Transaction,
+    id: &ConversationId,
+    state: &ConversationState,
+    target: (Seq, MessageKey),
+    account: &AccountId,
+) -> Result<bool, StoreError> {
+    let (seq, message) = target;
+    let key = transaction.database.key_of(id);
+    let found = log::annotated_at(transaction, &[(key, seq)])
+        .await?
+        .pop()
+        .flatten();
+    let Some((sized, _, Some((sealed, version)))) = found else {
+        return Ok(false);
+    };
+    let Some(stored) = transaction.stored_entry(id, sized).await? else {
+        return Ok(false);
+    };
+    let (_, entry) = transaction.database.known_entry(&key.1, stored)?;
+    let mut annotations = annotation::decrypt(&transaction.database, &key.1, seq, sealed)?;
+    let reaction = annotations.reactions.remove(account);
+    let Some(reaction) = reaction.filter(|reaction| entry.key == message && !reaction.body.is_empty()) else {
+        return Ok(false);
+    };
+    if let Some(place) = reaction.place() {
+        erase_entry(transaction, id, state, place, None).await?;
+    }
+    let row = AnnotationRow {
+        slot: key.0,
+        conversation: key.1,
+        seq,
+        annotations,
+        version,
+    };
+    annotation::write(transaction, vec![row]).await.map(|()| true)
+}
+
+/// Returns whether one of the messages was pinned.
+#[tim_macros::boxed]
+async fn unpin(
+    transaction: &mut Transaction,
+    record: &ConversationWithdrawal,
+    state: &ConversationState,
+) -> Result<bool, StoreError> {
+    if record.unpinned.is_empty() {
+        return Ok(false);
+    }
+    let key = transaction.database.key_of(&record.conversation);
+    let keys = key_rows(
+        key,
+        Some(transaction.database.keys().account(&AccountId::system())),
+    );
+    let stored = room::members_by(transaction, keys, |_| key.1).await?.pop();
+    let Some((_, mut row)) = stored else {
+        return Ok(false);
+    };
+    let mut is_changed = false;
+    for mid in &record.unpinned {
+        is_changed |= row.pins.unpin(*mid, record.timestamp_ns);
+    }
+    if is_changed {
+        let version = state.version.next().0.cast_signed();
+        let changed = room::member_row(&transaction.database, key.0, &key.1, &row, version)?;
+        transaction.upsert(vec![changed]).await?;
+    }
+    Ok(is_changed)
 }
 
 fn key_rows((slot, conversation): ConversationKey, account: Option<[u8; 16]>) -> KeyRows {

@@ -1,6 +1,8 @@
 //! Finds the withdrawals and erasures in a decision, for the withdrawal log.
 
-use tim_core::conversation::{ConversationBatch, ConversationState, Decision, RoomMember, Verdict};
+use tim_core::conversation::{
+    Annotations, ConversationBatch, ConversationState, Decision, RoomMember, Verdict,
+};
 use tim_core::id::Seq;
 use tim_core::withdrawal::ConversationWithdrawal;
 
@@ -41,14 +43,16 @@ pub(super) fn of(
         }
     }
     for (seq, after) in annotations {
-        if let (Some(target), Some(after)) = (target(*seq), after)
-            && after.latest_edit()
-                != target
-                    .annotations
-                    .as_ref()
-                    .and_then(|(stored, _)| stored.latest_edit())
-        {
-            record.edited.push((*seq, target.known.key));
+        let (Some(target), Some(after)) = (target(*seq), after) else {
+            continue;
+        };
+        let key = target.known.key;
+        let stored = target.annotations.as_ref().map(|(stored, _)| stored);
+        if after.latest_edit() != stored.and_then(Annotations::latest_edit) {
+            record.edited.push((*seq, key));
+        }
+        for account in stored.map_or_else(Vec::new, |stored| stored.erased_reactions(after)) {
+            record.reactions.push((*seq, key, account));
         }
     }
     (!record.is_empty()).then(|| Withdrawal::Conversation(Box::new(record)))

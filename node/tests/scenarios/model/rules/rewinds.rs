@@ -103,6 +103,23 @@ impl Model {
         }
         let text = |model: &Self, marker| model.messages.get(&marker).map(|message| message.text);
         self.erase(|marker, message| message.chat == chat && text(before, marker) != text(after, marker));
+        for (marker, message) in self.messages.iter_mut().filter(|(_, one)| one.chat == chat) {
+            let reaction =
+                |model: &Self, user: User| model.messages.get(marker)?.reactions.get(&user).copied();
+            for user in 0..USERS {
+                if reaction(before, user).is_some()
+                    && reaction(before, user) != reaction(after, user)
+                    && let Some(erased) = message.reactions.remove(&user)
+                {
+                    self.texts.remove(&erased);
+                }
+            }
+        }
+        for unpinned in before.pins.difference(&after.pins) {
+            if before.sent[unpinned].0 == chat {
+                self.pins.remove(unpinned);
+            }
+        }
         for (marker, link) in &mut self.links {
             link.has_ended |= after.links.get(marker).is_some_and(|later| later.has_ended);
         }
