@@ -133,6 +133,7 @@ pub(crate) fn register(node: &Arc<Layers>) {
     repartition(node);
     database_queues(node);
     rewind(node);
+    withdrawal_log(node);
     formats(node);
     storage_key(node);
     observe_u64(&names::PROCESS_MEMORY_USAGE, of(|_| plain(resident_bytes())));
@@ -363,6 +364,18 @@ fn rewind(node: &Arc<Layers>) {
     observe_u64(&names::REWIND_LOST_ACCOUNTS, one(node, lost));
     let missing = |node: &Layers| node.databases.missing_ranges().len() as u64;
     observe_u64(&names::PARTITION_MISSING, one(node, missing));
+}
+
+fn withdrawal_log(node: &Arc<Layers>) {
+    let bytes = |node: &Layers| node.withdrawals.bytes.load(Ordering::Relaxed);
+    observe_u64(&names::WITHDRAWAL_LOG_SIZE, one(node, bytes));
+    let records = |node: &Layers| node.withdrawals.records.load(Ordering::Relaxed);
+    observe_u64_counter(&names::WITHDRAWAL_LOG_RECORDS, one(node, records));
+    let pending = |node: &Layers| {
+        let ledger = node.databases.store().rewind_ledger();
+        ledger.borrow().awaiting_replay().count() as u64
+    };
+    observe_u64(&names::WITHDRAWAL_REPLAY_PENDING, one(node, pending));
 }
 
 /// Preparing and copying, as values of `tim.repartition.phase`.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tim_catalogue::{Report, storage};
 use tim_cluster::membership::Member;
 use tim_config::NodeConfig;
@@ -31,6 +32,10 @@ pub(crate) struct Log {
     pub(crate) bucket: Mutex<()>,
     /// Whether the node knows its map and its data centre, which a replay needs.
     pub(crate) may_replay: watch::Sender<bool>,
+    /// The size of the copy at the last upkeep.
+    pub(crate) bytes: AtomicU64,
+    /// The withdrawals that this process has logged.
+    pub(crate) records: AtomicU64,
 }
 
 /// Returns the directory of a cluster's log on a volume.
@@ -51,6 +56,8 @@ impl Log {
         withdrawals::attach(store, sender);
         Ok(Self {
             stream: segments.stream,
+            bytes: AtomicU64::new(segments.coverage.bytes()),
+            records: AtomicU64::new(0),
             segments: Arc::new(parking_lot::Mutex::new(segments)),
             committed: Mutex::new(committed),
             contacts: Contacts::default(),

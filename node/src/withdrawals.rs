@@ -9,6 +9,7 @@ pub(crate) mod replay;
 
 use crate::layers::Layers;
 use crate::withdrawal_log::segments::Segments;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::Report;
 use tim_core::id::Slot;
@@ -46,7 +47,9 @@ async fn append_commits(node: &Layers, commits: Vec<Committed>) {
         waiters.push(commit.waiter);
         items.extend(commit.withdrawals.into_iter().map(Item::Withdrawal));
     }
+    let count = items.len() as u64;
     append(node, items).await;
+    node.withdrawals.records.fetch_add(count, Ordering::Relaxed);
     drop(waiters);
 }
 
@@ -86,9 +89,10 @@ async fn upkeep(node: &Layers) -> Result<(), Report> {
     }
     let check = move |segments: &Segments| {
         let is_due = segments.coverage.trimming(BYTES_MAX, oldest_ms).is_some();
-        (is_due, segments.needs_mark())
+        (is_due, segments.needs_mark(), segments.coverage.bytes())
     };
-    let (is_due, needs_mark) = log.look(check).await?;
+    let (is_due, needs_mark, bytes) = log.look(check).await?;
+    log.bytes.store(bytes, Ordering::Relaxed);
     let mut mark = None;
     if is_due {
         // A wrong clock must not empty the log.

@@ -17,6 +17,7 @@ use tim_node_runtime::health::{Component, Effect};
 use tim_node_service::accounts::deletion::repeat_erasure;
 use tim_store::withdrawals::{self, Item, Withdrawal};
 use tim_store::{Database, Fence, FenceState, Listed, ListedConversation};
+use tim_telemetry::{Kind, Span};
 use tokio::time::{Instant, timeout};
 
 /// Allows for differences between the nodes' clocks.
@@ -33,6 +34,13 @@ const BUCKET_INTERVAL: Duration = Duration::from_secs(30);
 const BUCKET_LIMIT: Duration = Duration::from_secs(10);
 /// How long a starting node waits for a replay before it serves the other databases.
 const START_LIMIT: Duration = Duration::from_secs(10);
+
+/// A period in which databases await a replay.
+struct Closed {
+    began: Instant,
+    span: Span,
+    has_failed: bool,
+}
 
 /// Lets the replay begin, and waits until it has ended or needs an administrator.
 #[tim_macros::boxed]
@@ -62,21 +70,26 @@ pub(crate) async fn follow(node: &Layers) {
     let mut may_replay = node.withdrawals.may_replay.subscribe();
     _ = may_replay.wait_for(|may| *may).await.is_ok();
     let mut ledger = node.databases.store().rewind_ledger();
-    let mut began = None;
+    let mut closed = None;
     let mut bucket_due = Instant::now();
     loop {
         ledger.mark_unchanged();
         let records = pending(&ledger);
         if records.is_empty() {
             node.health.clear(&Component::Replay);
-            began = None;
+            closed = None;
             bucket_due = Instant::now();
             if ledger.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
             continue;
         }
-        let is_early = began.get_or_insert_with(Instant::now).elapsed() < ABSENCE_GRACE;
+        let period = closed.get_or_insert_with(|| Closed {
+            began: Instant::now(),
+            span: Span::root_always(&tim_telemetry::names::WITHDRAWAL_REPLAY, Kind::Internal),
+            has_failed: false,
+        });
+        let is_early = period.began.elapsed() < ABSENCE_GRACE;
         let pulled = peers::pull_all(node).await;
         let mut problem = None;
         for record in &records {
@@ -86,6 +99,9 @@ pub(crate) async fn follow(node: &Layers) {
         if let Some(report) = problem {
             let is_held = *report.cause() == storage::WITHDRAWALS_INCOMPLETE;
             if is_held || !is_early {
+                if !std::mem::replace(&mut period.has_failed, true) {
+                    period.span.fail(report.cause().name);
+                }
                 node.health.raise(Component::Replay, Effect::Told, report);
             }
             _ = timeout(if is_early { FAST_RETRY } else { SLOW_RETRY }, ledger.changed()).await;

@@ -127,6 +127,12 @@ impl Coverage {
         self.segments.get(&id).map_or(0, |(length, _)| *length)
     }
 
+    /// Returns the total length of the segments.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.segments.values().map(|(length, _)| length).sum()
+    }
+
     /// Returns a stream's latest segment.
     #[must_use]
     pub fn latest(&self, stream: StreamId) -> Option<SegmentId> {
@@ -172,7 +178,7 @@ impl Coverage {
     /// whose records are all older than `oldest_ms`.
     #[must_use]
     pub fn trimming(&self, bytes_max: u64, oldest_ms: i64) -> Option<Mark> {
-        let mut bytes: u64 = self.segments.values().map(|(length, _)| length).sum();
+        let mut bytes = self.bytes();
         let mut below_ms = None;
         for (id, (length, newest_ms)) in &self.segments {
             if bytes <= bytes_max && *newest_ms >= oldest_ms {

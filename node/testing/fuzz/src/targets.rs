@@ -40,6 +40,7 @@ mod shared;
 mod sync_token;
 mod thrift_structs;
 mod websocket_frames;
+mod withdrawal_record;
 
 /// Decodes one input, and panics if an invariant is violated.
 pub type Check = fn(&[u8]);
@@ -84,4 +85,5 @@ pub const TARGETS: &[(&str, Check)] = &[
     ("sync_token", sync_token::check),
     ("thrift_structs", thrift_structs::check),
     ("websocket_frames", websocket_frames::check),
+    ("withdrawal_record", withdrawal_record::check),
 ];

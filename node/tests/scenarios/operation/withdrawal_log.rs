@@ -111,7 +111,13 @@ async fn restore_after_a_clean_stop_repeats_withdrawals_without_approval() {
     let mut original = Original::start(1).await;
     let place = original.back_up();
     original.withdraw().await;
-    original.it.cluster.terminate(0).await;
+    let has_logged = |_, metrics: &str| {
+        let mut lines = metrics.lines();
+        lines.any(|line| line.starts_with("tim_withdrawal_log_records") && !line.ends_with(" 0"))
+    };
+    let cluster = &mut original.it.cluster;
+    cluster.until(0, "/metrics", "a logged record", has_logged).await;
+    cluster.terminate(0).await;
 
     let mut restored = original.restore(&place);
     restored.run_all().await;

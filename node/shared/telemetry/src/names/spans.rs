@@ -166,6 +166,12 @@ spans! {
         attributes: [ERROR_TYPE],
     }
 
+    WITHDRAWAL_REPLAY = "tim.withdrawal.replay" {
+        kind: "INTERNAL",
+        description: "one node's replay of the withdrawal log, from a rewind until the databases open; root span",
+        attributes: [ERROR_TYPE],
+    }
+
     RECONCILE = "tim.reconcile TimCluster" {
         kind: "INTERNAL",
         description: "one reconciliation by the operator; root span",

@@ -24,6 +24,20 @@ pub enum Item {
     Withdrawal(Withdrawal),
 }
 
+impl Item {
+    /// Returns the plaintext of a frame that is logged at `at_ms`.
+    #[must_use]
+    pub fn encode(&self, at_ms: i64) -> Option<Vec<u8>> {
+        postcard::to_stdvec(&(at_ms, self)).ok()
+    }
+
+    /// Reverses [`Self::encode`].
+    #[must_use]
+    pub fn decode(plain: &[u8]) -> Option<(i64, Self)> {
+        postcard::from_bytes(plain).ok()
+    }
+}
+
 /// A decoded frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
@@ -72,7 +86,7 @@ pub fn encode(
     at_ms: i64,
     item: &Item,
 ) -> Option<Vec<u8>> {
-    let plain = postcard::to_stdvec(&(at_ms, item)).ok()?;
+    let plain = item.encode(at_ms)?;
     let [id, offset] = keys(segment, offset);
     let seal = &store.shared.keys.seal;
     let sealed = seal
@@ -91,7 +105,7 @@ pub fn decode(store: &Store, (segment, mut end): (SegmentId, u64), mut bytes: &[
         let (sealed, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
         let [id, offset] = keys(segment, end);
         let plain = seal.open(place(&[&id, &offset]), sealed.to_vec()).ok()?;
-        let (at_ms, item) = postcard::from_bytes(&plain).ok()?;
+        let (at_ms, item) = Item::decode(&plain)?;
         bytes = rest;
         end += (LENGTH_BYTES + sealed.len()) as u64;
         Some(Frame {

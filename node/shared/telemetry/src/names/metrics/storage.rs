@@ -161,6 +161,21 @@ metrics! {
         description: "1 while a rewind is unconfirmed, and for a day after `tim restore` unless it is acknowledged",
     }
 
+    WITHDRAWAL_LOG_SIZE: Gauge = "tim.withdrawal.log.size" {
+        unit: "By",
+        description: "size of this node's copy of the withdrawal log, which drops its oldest records beyond 128 MiB",
+    }
+
+    WITHDRAWAL_LOG_RECORDS: Counter = "tim.withdrawal.log.records" {
+        unit: "{record}",
+        description: "withdrawals and erasures that this node has logged",
+    }
+
+    WITHDRAWAL_REPLAY_PENDING: Gauge = "tim.withdrawal.replay.pending" {
+        unit: "{rewind}",
+        description: "rewinds whose databases admit no client until the withdrawal log is replayed (TIM-S220, TIM-S221)",
+    }
+
     REWIND_LOST_ACCOUNTS: Gauge = "tim.rewind.account.lost" {
         unit: "{account}",
         description: "hidden accounts of the cluster, which are deleted once the rewind is confirmed",
