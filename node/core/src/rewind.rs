@@ -354,7 +354,7 @@ impl Timeline {
         left.map(|record| record.rewind.epoch)
     }
 
-    /// Returns the time after which this copy may lack withdrawals. Its own records show which replays it has.
+    /// Returns the time after which this copy may lack withdrawals. Its own ledger shows its replays.
     fn replay_from_ms(&self, database: &DatabaseName) -> i64 {
         let lacking = self
             .ledger

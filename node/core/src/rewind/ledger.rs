@@ -56,8 +56,8 @@ pub struct Record {
     /// For how many of the involved databases the withdrawal log has been replayed. `None` if a node without
     /// that log declared the rewind.
     pub replayed: Option<usize>,
-    /// The Unix time in milliseconds after which the database may lack withdrawals. Unlike the rewind's intact
-    /// time, it does not cover an earlier rewind whose replay the database has.
+    /// The Unix time in milliseconds after which the database may lack withdrawals. Unlike the intact time,
+    /// it does not cover an earlier rewind whose replay the database has.
     pub replay_from_ms: i64,
 }
 

@@ -231,7 +231,7 @@ pub(super) async fn write_merged_keys(
     write_keys(transaction, id, keys, rekey_pending, version).await
 }
 
-/// Only a new generation ends a device's access. Other writes are frequent and large, and devices repeat them.
+/// Only a new generation ends a device's access. Other writes are frequent, and devices repeat them.
 fn log_replaced(
     transaction: &mut Transaction,
     id: &AccountId,
