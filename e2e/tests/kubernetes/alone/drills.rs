@@ -273,7 +273,7 @@ impl Site<'_> {
                     .kubectl(&["delete", "pvc,statefulset,service,secret", &selector])
                     .await?;
             } else {
-                let command = "kubectl delete pvc,pod --selector app.kubernetes.io/instance=chat,timcluster.io/database=db-2";
+                let command = "kubectl delete pvc,pod --selector app.kubernetes.io/name=tim,app.kubernetes.io/instance=chat,timcluster.io/database=db-2";
                 follow_for(sandbox, command, name).await?;
             }
         }
@@ -373,7 +373,7 @@ impl Site<'_> {
             .filter(|entry| entry.state == DatabaseState::Replaced)
         {
             let selector = format!(
-                "--selector=app.kubernetes.io/instance=chat,timcluster.io/database={}",
+                "--selector=app.kubernetes.io/name=tim,app.kubernetes.io/instance=chat,timcluster.io/database={}",
                 entry.name
             );
             sandbox

@@ -299,10 +299,7 @@ async fn staging_copy(case: Case) {
     let mut workload = Workload::start(|name| server.dsn(name)).await;
     let [dump, clone] = manual::steps::<2>("Make a staging copy");
     // This is what `tim` runs.
-    let declare = format!(
-        "{} declare-restore --dsn-file=/dev/stdin <<<",
-        node_binary().display()
-    );
+    let declare = format!("{} declare-restore", node_binary().display());
     follow(&[dump.replace("tim declare-restore", &declare)], &server, &copy);
     let staging = run_staging(&copy, &clone).await;
     await_scanned(&staging, 0).await;
