@@ -1,6 +1,7 @@
 //! The node's copy of the withdrawal log. [`crate::withdrawals`] writes, copies and replays it.
 
 pub(crate) mod segments;
+mod shares;
 
 use segments::Segments;
 use std::collections::BTreeMap;
@@ -11,9 +12,10 @@ use std::sync::atomic::AtomicU64;
 use tim_catalogue::{Report, storage};
 use tim_cluster::membership::Member;
 use tim_config::NodeConfig;
-use tim_core::id::NodeName;
+use tim_core::id::{AccountId, NodeName};
 use tim_core::withdrawal::StreamId;
 use tim_node_runtime::clock;
+use tim_node_runtime::databases::token_record::TokenRecord;
 use tim_store::Store;
 use tim_store::withdrawals::{self, Committed};
 use tokio::sync::{Mutex, mpsc, watch};
@@ -45,6 +47,10 @@ pub(crate) fn directory(volume: &Path, store: &Store, cluster: &str) -> PathBuf 
         .join(withdrawals::log_name(store, cluster))
 }
 
+fn token_account(owner: &[u8]) -> Option<AccountId> {
+    AccountId::new(TokenRecord::decode(owner)?.owner.node).ok()
+}
+
 impl Log {
     /// Reads the log on the node's volume, and makes the store send its withdrawals there.
     pub(crate) async fn open(config: &NodeConfig, store: &Store) -> io::Result<Self> {
@@ -53,7 +59,7 @@ impl Log {
         let now_ms = clock::wall_ms();
         let segments = tokio::task::spawn_blocking(move || Segments::open(keys, path, now_ms)).await??;
         let (sender, committed) = mpsc::channel(QUEUED_MAX);
-        withdrawals::attach(store, sender);
+        withdrawals::attach(store, sender, token_account);
         Ok(Self {
             stream: segments.stream,
             bytes: AtomicU64::new(segments.coverage.bytes()),

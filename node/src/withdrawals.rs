@@ -6,6 +6,7 @@ pub(crate) mod import;
 mod order;
 pub(crate) mod peers;
 pub(crate) mod replay;
+mod review;
 
 use crate::layers::Layers;
 use crate::withdrawal_log::segments::Segments;
@@ -36,7 +37,7 @@ async fn append(node: &Layers, items: Vec<Item>) {
     let error = written.as_ref().err().cloned();
     node.health.observe(Component::WithdrawalLog, Effect::Told, error);
     if let Ok(pieces) = written {
-        peers::push(node, pieces).await;
+        peers::push(node, pieces, peers::PUSH_LIMIT).await;
     }
 }
 
@@ -124,7 +125,7 @@ pub(crate) async fn close(node: &Layers) {
         let commits = Vec::from_iter(std::iter::from_fn(|| committed.try_recv().ok()));
         append_commits(node, commits).await;
         let pieces = log.with(Segments::end).await?;
-        let (_, copied) = tokio::join!(peers::push(node, pieces), bucket::exchange(node));
+        let (_, copied) = tokio::join!(peers::push(node, pieces, CLOSE_LIMIT / 3), bucket::exchange(node));
         copied
     };
     if !matches!(tokio::time::timeout(CLOSE_LIMIT, closing).await, Ok(Ok(()))) {

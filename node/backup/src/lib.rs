@@ -37,7 +37,7 @@ pub use damage::{Skip, check_nothing_skipped};
 pub use fit::{Capacities, Sizes};
 pub use jobs::{Jobs, Status};
 pub use list::{Listed, list};
-pub use log_copy::{LogCopy, LogObject, cluster_of};
+pub use log_copy::{LogCopy, LogObject, origin_of};
 pub use loss::check_whole;
 pub use place::Place;
 pub use refill::{Refill, Source};

@@ -54,6 +54,19 @@ impl LogCopy {
         Ok(parent.map(|parent| Self::within(&parent, name)))
     }
 
+    /// Opens another log in the same place.
+    #[must_use]
+    pub fn sibling(&self, name: &str) -> Self {
+        let logs = self.all().0;
+        Self(logs.child(&logs.path(name)))
+    }
+
+    /// Opens all logs in the same place as one, for [`Self::list`].
+    #[must_use]
+    pub fn all(&self) -> Self {
+        Self(self.0.parent().unwrap_or_else(|| self.0.clone()))
+    }
+
     fn objects(config: &tim_config::Backup) -> Result<Objects, Report> {
         Objects::open(
             &config.directory,
@@ -105,14 +118,14 @@ impl LogCopy {
     }
 }
 
-/// Returns the ID of the cluster whose backup `config` points at, if that is complete.
+/// Returns the cluster ID and the point in time of the backup that `config` points at, if that is complete.
 ///
 /// # Errors
 /// The place cannot be read.
 #[crate::boxed]
-pub async fn cluster_of(config: &tim_config::Backup) -> Result<Option<String>, Report> {
+pub async fn origin_of(config: &tim_config::Backup) -> Result<Option<(String, i64)>, Report> {
     let manifest = crate::Place::with_retries(config, Retries::Brief)?
         .manifest()
         .await?;
-    Ok(manifest.map(|file| file.manifest.cluster))
+    Ok(manifest.map(|file| (file.manifest.cluster, file.manifest.point_unix_ms)))
 }

@@ -3,8 +3,10 @@
 
 mod conversation;
 mod coverage;
+mod replicated;
 #[cfg(test)]
 mod tests;
 
 pub use conversation::{ConversationWithdrawal, MemberAccess, RoomAccess};
 pub use coverage::{Coverage, Gap, Mark, SegmentId, StreamId};
+pub use replicated::ReplicatedWithdrawal;

@@ -1,6 +1,7 @@
 //! The files of the withdrawal log on the node's volume. Reading and writing them blocks.
 
-use std::collections::BTreeMap;
+use super::shares::Shares;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
@@ -36,6 +37,7 @@ pub(crate) struct Segments {
     directory: PathBuf,
     pub(crate) stream: StreamId,
     pub(crate) coverage: Coverage,
+    pub(crate) shares: Shares,
     /// The oldest generation of the storage key in each segment.
     generations: BTreeMap<SegmentId, u32>,
     /// The segment that this process appends to.
@@ -83,6 +85,7 @@ impl Segments {
             directory,
             stream: StreamId(stream),
             coverage: Coverage::default(),
+            shares: Shares::default(),
             generations: BTreeMap::new(),
             current: None,
             has_missed: false,
@@ -113,8 +116,10 @@ impl Segments {
         for frame in frames {
             let mark = match frame.item {
                 Item::Mark(mark) => Some(mark),
-                Item::Withdrawal(_) => None,
+                Item::Withdrawal(_) | Item::Excess(_) => None,
             };
+            let bytes = frame.end.saturating_sub(self.coverage.length(id));
+            self.shares.add(id, frame.at_ms, &frame.item, bytes);
             self.coverage.add(id, frame.end, frame.at_ms, mark);
             let oldest = self.generations.entry(id).or_insert(frame.generation);
             *oldest = frame.generation.min(*oldest);
@@ -167,6 +172,7 @@ impl Segments {
         self.index(id, &frames);
         for id in self.coverage.remove_trimmed() {
             self.generations.remove(&id);
+            self.shares.remove(id);
             fs::remove_file(self.path(id))?;
         }
         Ok(true)
@@ -196,12 +202,16 @@ impl Segments {
     fn write(&mut self, mut items: &[Item]) -> io::Result<Vec<Piece>> {
         let now_ms = self.now_ms;
         let mut pieces = Vec::new();
+        let mut noted = BTreeSet::new();
         loop {
             let mut piece = self.next_piece(now_ms)?;
             while piece.end() < SEGMENT_BYTES
                 && let Some((item, rest)) = items.split_first()
             {
-                self.encode(&mut piece, now_ms, item)?;
+                let replacement = self.shares.replacement(item, now_ms, &mut noted);
+                for item in replacement.as_deref().unwrap_or(std::slice::from_ref(item)) {
+                    self.encode(&mut piece, now_ms, item)?;
+                }
                 items = rest;
             }
             self.add(&piece)?;

@@ -98,6 +98,8 @@ mod tests {
                 edited: Vec::new(),
                 reactions: Vec::new(),
                 unpinned: Vec::new(),
+                replicated: None,
+                actors: Vec::new(),
             }))
         };
         let withdrawals = [ban(), relations(2), deletion, ban(), relations(5)];

@@ -7,20 +7,24 @@ use crate::withdrawal_log::Contact;
 use crate::withdrawal_log::segments::{Piece, Segments};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_cluster::membership::Member;
 use tim_core::id::NodeName;
+use tim_core::rewind::continuity::WriterState;
 use tim_core::withdrawal::{Mark, SegmentId, StreamId};
+use tim_environment::transport;
 use tim_node_runtime::peers::caller;
 use tim_proto::peer::v1::withdrawals_server::{Withdrawals, WithdrawalsServer};
 use tim_proto::peer::v1::{CopyLogReply, CopyLogRequest, LogPiece};
+use tim_store::rewind;
 use tim_store::withdrawals::Item;
 use tokio::time::{Instant, timeout};
 use tonic::{Code, Request, Response, Status};
 
 /// How long a withdrawal waits for the peers' copies.
-const PUSH_LIMIT: Duration = Duration::from_millis(250);
+pub(super) const PUSH_LIMIT: Duration = Duration::from_millis(250);
 /// The time allowed for one page of a pull.
 const PULL_LIMIT: Duration = Duration::from_secs(3);
 /// A page ends after the segment that takes it beyond this size.
@@ -28,6 +32,8 @@ const PAGE_BYTES: usize = 1 << 20;
 /// How often new peers are contacted, and how often one of the others.
 const CONTACT_INTERVAL: Duration = Duration::from_secs(1);
 const REPAIR_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a failed node's port gets to refuse a connection.
+const PORT_LIMIT: Duration = Duration::from_millis(500);
 /// After this time without its node, a stream counts as ended with a gap.
 const ABSENCE_MAX: Duration = Duration::from_mins(10);
 
@@ -78,7 +84,7 @@ async fn call(node: &Layers, peer: &NodeName, request: CopyLogRequest) -> Result
 
 /// Sends new frames to all peers. One that misses them pulls them later.
 #[tim_macros::boxed]
-pub(super) async fn push(node: &Layers, pieces: Vec<Piece>) {
+pub(super) async fn push(node: &Layers, pieces: Vec<Piece>, limit: Duration) {
     let request = CopyLogRequest {
         written: pieces.into_iter().map(to_proto).collect(),
         ..CopyLogRequest::default()
@@ -88,7 +94,7 @@ pub(super) async fn push(node: &Layers, pieces: Vec<Piece>) {
     for peer in peers.keys() {
         calls.push(call(node, peer, request.clone()));
     }
-    _ = timeout(PUSH_LIMIT, join_all(calls)).await;
+    _ = timeout(limit, join_all(calls)).await;
 }
 
 /// Copies all that a peer has and this node lacks. Returns `None` if that fails.
@@ -129,7 +135,8 @@ async fn pull(node: &Layers, peer: NodeName, member: Member) -> Option<Contact> 
     };
     let earlier = log.contacts.0.lock().insert(peer, contact.clone());
     if let Some(earlier) = earlier.filter(|earlier| earlier.stream != stream) {
-        note_departure(node, earlier.stream).await;
+        // Its process is gone, but this node has not seen when.
+        note_end(node, earlier.stream, false).await;
     }
     Some(contact)
 }
@@ -143,27 +150,44 @@ fn add_all(segments: &mut Segments, pieces: Vec<LogPiece>) -> std::io::Result<bo
     Ok(is_whole)
 }
 
-/// This node has received each record of a contact as it was written, so it can vouch for the stream's end.
-async fn note_departure(node: &Layers, stream: Option<StreamId>) {
+/// Records that a contact's process has ended.
+async fn note_end(node: &Layers, stream: Option<StreamId>, is_whole: bool) {
     match stream {
-        Some(stream) => end_streams(node, vec![stream], true).await,
+        Some(stream) => end_streams(node, vec![stream], is_whole).await,
         None => append(node, vec![Item::Mark(Mark::Missed)]).await,
     }
 }
 
-/// Records the end of the contacts that are no longer members.
+/// Returns whether a node's machine is reachable, and its process is gone. A silent node may only be cut off,
+/// and go on logging.
+#[tim_macros::boxed]
+async fn has_crashed(member: &Member) -> bool {
+    let connected = timeout(PORT_LIMIT, transport::connect(member.address)).await;
+    matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+}
+
+/// Records the end of the contacts that have just crashed. This node has received each of their records as
+/// it was written.
+#[tim_macros::boxed]
 async fn note_departures(node: &Layers) {
     let members = Arc::clone(&node.members.borrow());
     let contacts = &node.withdrawals.contacts;
-    for (name, contact) in contacts.all() {
-        // A node that the others have marked as failed cannot tell what they have logged since.
-        if members.get(&name).is_none() {
-            contacts.0.lock().remove(&name);
-            if members.get(&node.name).is_some() {
-                note_departure(node, contact.stream).await;
-            }
-        }
+    let mut departed = contacts.all();
+    departed.retain(|name, _| members.get(name).is_none());
+    contacts.0.lock().retain(|name, _| !departed.contains_key(name));
+    // A node that the others have marked as failed cannot tell what they have logged since.
+    if members.get(&node.name).is_none() {
+        return;
     }
+    let mut notes = Vec::new();
+    for contact in departed.values() {
+        notes.push(async move {
+            if contact.stream.is_none() || has_crashed(&contact.member).await {
+                note_end(node, contact.stream, true).await;
+            }
+        });
+    }
+    join_all(notes).await;
 }
 
 /// Copies the logs of all peers.
@@ -223,14 +247,40 @@ async fn end_absent(
 ) {
     let log = &node.withdrawals;
     let mut heads = log
-        .look(|segments| segments.coverage.heads())
+        .look(|segments| {
+            let mut heads = segments.coverage.heads();
+            heads.retain(|id| !segments.coverage.has_ended(*id));
+            heads
+        })
         .await
         .unwrap_or_default();
     heads.retain(|id| id.stream != log.stream && !contacts.values().any(|one| one.stream == Some(id.stream)));
     absent.retain(|id, _| heads.contains(id));
+    if !heads.is_empty() && timeout(PULL_LIMIT, has_absent_writer(node)).await == Ok(true) {
+        absent.clear();
+    }
     heads.retain(|id| absent.entry(*id).or_insert_with(Instant::now).elapsed() >= ABSENCE_MAX);
     let streams = Vec::from_iter(heads.iter().map(|id| id.stream));
     end_streams(node, streams, false).await;
+}
+
+/// Returns whether a node that is no member still uses a database. Peers mark its row as suspected, and only
+/// a running node makes it active again.
+#[tim_macros::boxed]
+async fn has_absent_writer(node: &Layers) -> bool {
+    let members = Arc::clone(&node.members.borrow());
+    for name in node.databases.migrated() {
+        let Ok(database) = node.databases.store().database(&name) else {
+            continue;
+        };
+        for writer in rewind::writers(&database).await.unwrap_or_default() {
+            let is_member = members.nodes().keys().any(|one| one.as_str() == writer.node);
+            if writer.state == WriterState::Active && !is_member {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 pub(crate) fn service(node: Arc<Layers>) -> WithdrawalsServer<Service> {

@@ -5,7 +5,7 @@
 
 use super::order::{self, Logged};
 use super::peers::{self, Pulled};
-use super::{bucket, end_streams};
+use super::{bucket, end_streams, review};
 use crate::layers::Layers;
 use futures::future::try_join_all;
 use std::time::Duration;
@@ -15,13 +15,15 @@ use tim_core::rewind::{Ledger, Record};
 use tim_core::withdrawal::{ConversationWithdrawal, Gap};
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_service::accounts::deletion::repeat_erasure;
-use tim_store::withdrawals::{self, Item, Withdrawal};
+use tim_store::withdrawals::{self, Item, Payer, Withdrawal};
 use tim_store::{Database, Fence, FenceState, Listed, ListedConversation};
 use tim_telemetry::{Kind, Span};
 use tokio::time::{Instant, timeout};
 
 /// Allows for differences between the nodes' clocks.
-const CLOCK_MARGIN_MS: i64 = 600_000;
+pub(super) const CLOCK_MARGIN_MS: i64 = 600_000;
+/// The length of a ban that only an administrator ends: 100 years.
+const BAN_MS: i64 = 36_500 * 86_400_000;
 /// The slots that are replayed concurrently.
 const LANES: usize = 4;
 /// How long the other nodes get to start, or to be marked as failed, before an absent one is reported.
@@ -69,6 +71,12 @@ fn pending(ledger: &tokio::sync::watch::Receiver<Ledger>) -> Vec<Record> {
 pub(crate) async fn follow(node: &Layers) {
     let mut may_replay = node.withdrawals.may_replay.subscribe();
     _ = may_replay.wait_for(|may| *may).await.is_ok();
+    tokio::join!(open_databases(node), review::follow(node));
+}
+
+/// Never returns.
+#[tim_macros::boxed]
+async fn open_databases(node: &Layers) {
     let mut ledger = node.databases.store().rewind_ledger();
     let mut closed = None;
     let mut bucket_due = Instant::now();
@@ -168,7 +176,7 @@ async fn attempt(
     let mut names = vec![record.database.clone()];
     names.extend(record.stand_ins.keys().cloned());
     for name in &names {
-        count += replay_into(node, name, record.replay_from_ms).await?;
+        count += replay_into(node, name, record).await?;
     }
     if !is_complete {
         let heads = node
@@ -188,12 +196,16 @@ async fn attempt(
     Ok(())
 }
 
-/// Returns the number of records that concern the database's ranges.
+/// Returns the withdrawals that a rewind may have taken from a database, unless it is no longer used.
 #[tim_macros::boxed]
-async fn replay_into(node: &Layers, name: &DatabaseName, from_ms: i64) -> Result<usize, Report> {
+pub(super) async fn logged_in(
+    node: &Layers,
+    name: &DatabaseName,
+    record: &Record,
+) -> Result<Option<(Database, Vec<Logged>)>, Report> {
     let databases = &node.databases;
     if !databases.declared().contains(name) && databases.map().ranges_of(name).next().is_none() {
-        return Ok(0);
+        return Ok(None);
     }
     let database = databases
         .store()
@@ -208,7 +220,17 @@ async fn replay_into(node: &Layers, name: &DatabaseName, from_ms: i64) -> Result
     })?;
     let mut fences = database.fences().await.map_err(|error| error.report())?;
     fences.retain(|fence| matches!(fence.state, FenceState::Open | FenceState::Closing(_)));
-    let logged = read(node, fences, from_ms.saturating_sub(CLOCK_MARGIN_MS)).await?;
+    let logged = read(node, fences, record.replay_from_ms, review::declared_ms(record)).await?;
+    Ok(Some((database, logged)))
+}
+
+/// Returns the number of records that concern the database's ranges.
+#[tim_macros::boxed]
+async fn replay_into(node: &Layers, name: &DatabaseName, record: &Record) -> Result<usize, Report> {
+    let Some((database, logged)) = logged_in(node, name, record).await? else {
+        return Ok(0);
+    };
+    let from_ms = record.replay_from_ms;
     let count = logged.len();
     let mut lanes: [Vec<Logged>; LANES] = Default::default();
     for one in logged {
@@ -223,24 +245,45 @@ async fn replay_into(node: &Layers, name: &DatabaseName, from_ms: i64) -> Result
 }
 
 /// Returns the withdrawals in some ranges since a time, in the order of their replay.
-async fn read(node: &Layers, fences: Vec<Fence>, since_ms: i64) -> Result<Vec<Logged>, Report> {
+async fn read(
+    node: &Layers,
+    fences: Vec<Fence>,
+    from_ms: i64,
+    declared_ms: i64,
+) -> Result<Vec<Logged>, Report> {
+    let since_ms = from_ms.saturating_sub(CLOCK_MARGIN_MS);
     let reading = node.withdrawals.with(move |segments| {
         let mut logged = Vec::new();
+        let mut add = |withdrawal: Withdrawal, at_ms: i64| {
+            let slot = withdrawal.slot();
+            let fence = fences.iter().find(|fence| (fence.from..fence.to).contains(&slot));
+            logged.extend(fence.map(|fence| Logged {
+                withdrawal,
+                at_ms,
+                epoch: fence.epoch,
+            }));
+        };
+        // An account whose new password or keys may be missing must not open with the old ones.
+        for (payer, at_ms) in segments.shares.exceeded(from_ms, declared_ms + CLOCK_MARGIN_MS) {
+            if let Payer::Access(account) = payer {
+                let ban = Withdrawal::Block {
+                    account,
+                    until_ms: declared_ms + BAN_MS,
+                    version: declared_ms,
+                };
+                add(ban, at_ms);
+            }
+        }
         for (id, (_, newest_ms)) in segments.coverage.segments() {
             if *newest_ms < since_ms {
                 continue;
             }
             for frame in segments.frames(*id)? {
-                let Item::Withdrawal(withdrawal) = frame.item else {
-                    continue;
-                };
-                let slot = withdrawal.slot();
-                let fence = fences.iter().find(|fence| (fence.from..fence.to).contains(&slot));
-                logged.extend(fence.filter(|_| frame.at_ms >= since_ms).map(|fence| Logged {
-                    withdrawal,
-                    at_ms: frame.at_ms,
-                    epoch: fence.epoch,
-                }));
+                if let Item::Withdrawal(withdrawal) = frame.item
+                    && frame.at_ms >= since_ms
+                {
+                    add(withdrawal, frame.at_ms);
+                }
             }
         }
         Ok(order::arrange(logged))
@@ -295,7 +338,7 @@ async fn repeat(node: &Layers, database: &Database, group: &[Logged], from_ms: i
             let records = Vec::from_iter(group.iter().filter_map(Logged::in_conversation).cloned());
             let repeated = withdrawals::replay_conversation(database, last.epoch, &records).await;
             repeated.map_err(|error| error.report())?;
-            if is_missing {
+            if is_missing && !record.is_signed() {
                 list_block(node, record).await;
             }
             Ok(())

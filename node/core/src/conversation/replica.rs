@@ -25,6 +25,7 @@ mod floor;
 mod profile;
 mod ranks;
 mod registers;
+mod repeat;
 mod scrub;
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::ReplicatedWithdrawal;
 use crate::conversation::{
     ConversationState, Mandates, Relation, Relations, Room, RoomMember, RoomSettings, Side, Standing,
 };
@@ -146,16 +147,21 @@ pub struct ConversationWithdrawal {
     pub members: Vec<MemberAccess>,
     /// The messages that were revoked, burnt or deleted.
     pub erased: Vec<(Seq, MessageKey)>,
-    /// The messages that were edited. The log keeps no content, so a replay erases them.
+    /// The messages that were edited. The log keeps no content, so a replay erases them, unless they
+    /// are replicated.
     pub edited: Vec<(Seq, MessageKey)>,
     /// The messages, each with an account whose reaction was removed or replaced.
     pub reactions: Vec<(Seq, MessageKey, AccountId)>,
     pub unpinned: Vec<Mid>,
+    /// Set if other data centres or clusters hold the conversation too.
+    pub replicated: Option<ReplicatedWithdrawal>,
+    /// The accounts that have caused it. Empty if an administrator or a node is among them.
+    pub actors: Vec<AccountId>,
 }
 
 impl ConversationWithdrawal {
     /// Compares the states and member rows around a commit. `parties` are the accounts of a direct
-    /// conversation. The caller adds the messages and reactions.
+    /// conversation. The caller adds the messages, reactions, events and actors.
     #[must_use]
     pub fn between(
         (conversation, parties): (ConversationId, Option<[&AccountId; 2]>),
@@ -190,6 +196,8 @@ impl ConversationWithdrawal {
             edited: Vec::new(),
             reactions: Vec::new(),
             unpinned,
+            replicated: None,
+            actors: Vec::new(),
         }
     }
 
@@ -197,6 +205,12 @@ impl ConversationWithdrawal {
     #[must_use]
     pub fn changes_access(&self) -> bool {
         self.relations.is_some() || self.room.is_some() || !self.members.is_empty()
+    }
+
+    /// Returns whether the conversation is federated.
+    #[must_use]
+    pub fn is_signed(&self) -> bool {
+        self.replicated.as_ref().is_some_and(|events| events.is_signed)
     }
 
     /// Returns whether there is nothing to log.

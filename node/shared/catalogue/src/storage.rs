@@ -756,9 +756,9 @@ causes! {
     WITHDRAWALS_INCOMPLETE = "TIM-S221" {
         name: "withdrawals_incomplete",
         reason: "WithdrawalsIncomplete",
-        what: "Clients stay out, because the withdrawal log is missing or may be incomplete.",
-        why: "A database went back to a time before the log begins, or a node that wrote the log did not stop cleanly and is absent.",
-        meaning: "Banned or deleted accounts, old passwords and erased messages may have returned. The database serves no client until that is accepted.",
+        what: "Some withdrawals may not be repeated, because the withdrawal log is missing or may be incomplete.",
+        why: "The log begins too late, or a node that wrote it is absent, also one of an earlier restore. As advice: an account has exceeded its share, or no peer has a lost event.",
+        meaning: "Banned or deleted accounts, old passwords and erased messages may have returned. Unless this is only advice, the database serves no client until that is accepted.",
         remedy: "start the absent nodes with their volumes, or run tim acknowledge to accept it and then repeat the missing bans and deletions",
         severity: Stays,
     }

@@ -3,20 +3,24 @@
 mod conversation;
 mod frame;
 mod replay;
+mod replicated;
 
 use std::sync::atomic::Ordering;
 
 use tokio::sync::mpsc;
 
 use crate::sql::store::Store;
+use crate::sql::withdrawal::Attached;
 
-pub use crate::sql::withdrawal::{AccountAccess, Committed, Deleted, Withdrawal, replaying};
+pub use crate::sql::withdrawal::{
+    AccountAccess, Committed, Deleted, Payer, TokenAccount, Withdrawal, replaying,
+};
 pub use frame::{Frame, Item, decode, encode, key_generation, log_name, reencrypt};
-pub use replay::{newest_ns, replay, replay_conversation};
+pub use replay::{newest_ns, replay, replay_conversation, settle_conversation};
 
 /// Sends the withdrawals of all later commits to `log`. Only the first call has an effect.
-pub fn attach(store: &Store, log: mpsc::Sender<Committed>) {
-    let _ = store.shared.withdrawal_log.set(log);
+pub fn attach(store: &Store, log: mpsc::Sender<Committed>, token_account: TokenAccount) {
+    let _ = store.shared.withdrawal_log.set(Attached { log, token_account });
 }
 
 /// From now on, closes each rewound database until its replay. Call it before the first client, but after the

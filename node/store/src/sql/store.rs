@@ -77,7 +77,7 @@ pub(crate) struct Shared {
     /// See [`Store::loss_of`].
     losses: RwLock<BTreeMap<DatabaseName, StoreError>>,
     /// See [`crate::withdrawals::attach`].
-    pub(crate) withdrawal_log: OnceLock<tokio::sync::mpsc::Sender<crate::sql::withdrawal::Committed>>,
+    pub(crate) withdrawal_log: OnceLock<crate::sql::withdrawal::Attached>,
     /// See [`crate::withdrawals::close_rewound`].
     pub(crate) closes_rewound: AtomicBool,
 }

@@ -81,6 +81,7 @@ pub enum Withdrawal {
         slot: Slot,
         key: [u8; 16],
         version: i64,
+        account: Option<AccountId>,
     },
     Push {
         account: AccountId,
@@ -96,6 +97,15 @@ pub enum Withdrawal {
     /// A bot's webhook whose secret has this hash was removed or replaced.
     BotWebhook(AccountId, u64),
     Mailbox(MailboxId),
+}
+
+/// One of an account's two shares of the log. It is stored with postcard, so variants are only appended.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Payer {
+    /// Its passwords, devices, keys and push registrations.
+    Access(AccountId),
+    /// Its changes in conversations, and its login tokens.
+    Activity(AccountId),
 }
 
 impl std::fmt::Debug for Withdrawal {
@@ -126,6 +136,26 @@ impl Withdrawal {
         }
     }
 
+    /// Returns the shares that it counts against. It has none if a user cannot repeat it at will.
+    #[must_use]
+    pub fn payers(&self) -> Vec<Payer> {
+        match self {
+            Self::Access(access) => vec![Payer::Access(access.account.clone())],
+            Self::Devices(account, _) | Self::Keys(account, _) | Self::Push { account, .. } => {
+                vec![Payer::Access(account.clone())]
+            }
+            Self::Conversation(record) => record.actors.iter().cloned().map(Payer::Activity).collect(),
+            Self::Concealed { account, .. } => vec![Payer::Activity(account.clone())],
+            Self::Token { account, .. } => Vec::from_iter(account.clone().map(Payer::Activity)),
+            Self::Block { .. }
+            | Self::Deletion(_)
+            | Self::Traces(..)
+            | Self::Code { .. }
+            | Self::BotWebhook(..)
+            | Self::Mailbox(_) => Vec::new(),
+        }
+    }
+
     /// Returns whether its request waits for the log. Logins do not, and neither does a group commit, which
     /// would delay the messages of other conversations.
     fn is_awaited(&self) -> bool {
@@ -144,6 +174,16 @@ pub struct Committed {
     pub waiter: Option<oneshot::Sender<()>>,
 }
 
+/// Finds the account in a token's encoded owner.
+pub type TokenAccount = fn(&[u8]) -> Option<AccountId>;
+
+/// A node's log.
+#[derive(Debug)]
+pub(crate) struct Attached {
+    pub(crate) log: mpsc::Sender<Committed>,
+    pub(crate) token_account: TokenAccount,
+}
+
 /// Runs a replay. Its transactions pass a closed database, and are not logged again.
 pub async fn replaying<T>(replay: impl Future<Output = T>) -> T {
     REPLAY.scope((), replay).await
@@ -156,7 +196,7 @@ pub(crate) fn is_replaying() -> bool {
 impl Shared {
     /// A store without a log, such as that of a command, drops the withdrawals.
     pub(crate) async fn log_withdrawals(&self, withdrawals: Vec<Withdrawal>) {
-        let log: Option<&mpsc::Sender<Committed>> = self.withdrawal_log.get();
+        let log = self.withdrawal_log.get().map(|attached| &attached.log);
         let Some(log) = log.filter(|_| !withdrawals.is_empty() && !is_replaying()) else {
             return;
         };
@@ -169,6 +209,12 @@ impl Shared {
 }
 
 impl Transaction {
+    /// Returns `None` if the store has no log.
+    pub(crate) fn token_account(&self) -> Option<TokenAccount> {
+        let attached = self.database.inner.shared.withdrawal_log.get();
+        attached.map(|attached| attached.token_account)
+    }
+
     /// Fails while the database awaits the replay after a rewind.
     pub(crate) async fn check_replayed(&self) -> Result<(), StoreError> {
         let database = &self.database;

@@ -153,11 +153,17 @@ pub async fn take(database: &Database, epoch: Epoch, token: &[u8], now_ms: i64) 
             let used = (Column::Used, Flag(true));
             let is_taken = transaction.update_where::<Entity>(used, redeemable).await? == 1;
             if is_taken {
+                let mut account = None;
+                if let Some(find) = transaction.token_account() {
+                    let row = read_token(transaction, token, "").await?;
+                    account = row.and_then(|(row, _)| find(&row.owner));
+                }
                 // An unused token has the first version.
                 transaction.withdrawals.push(Withdrawal::Token {
                     slot,
                     key,
                     version: 2,
+                    account,
                 });
             }
             Ok(is_taken)
@@ -197,9 +203,13 @@ pub async fn change(
                         if row.used != was_used || row.expires_ms < expired_ms {
                             let (slot, key) = token_key(database, token);
                             let version = version + 1;
-                            transaction
-                                .withdrawals
-                                .push(Withdrawal::Token { slot, key, version });
+                            let account = transaction.token_account().and_then(|find| find(&row.owner));
+                            transaction.withdrawals.push(Withdrawal::Token {
+                                slot,
+                                key,
+                                version,
+                                account,
+                            });
                         }
                     }
                     answers[place] = Ok(Some(row));

@@ -90,10 +90,22 @@ impl Original {
         restored
     }
 
-    /// Returns the names of the objects in the log beside the backups.
+    async fn snapshots(&self) -> Vec<Snapshot> {
+        let cluster = &self.it.cluster;
+        let mut snapshots = Vec::new();
+        for name in &cluster.databases {
+            let file = cluster.directory.path().join(format!("data/{name}.db"));
+            snapshots.push(Snapshot::take(&file).await);
+        }
+        snapshots
+    }
+
+    /// Returns the names of the objects in the log beside the backups, without the records of restores.
     fn copied(&self) -> BTreeSet<PathBuf> {
         let logs = std::fs::read_dir(self.backups.path().join(".withdrawals")).unwrap();
-        let objects = logs.flat_map(|log| std::fs::read_dir(log.unwrap().path()).unwrap());
+        let logs = logs.map(|log| log.unwrap().path());
+        let logs = logs.filter(|log| log.extension().is_none());
+        let objects = logs.flat_map(|log| std::fs::read_dir(log).unwrap());
         objects.map(|object| object.unwrap().path()).collect()
     }
 }
@@ -107,7 +119,7 @@ async fn admits(cluster: &TestCluster, name: &str, password: &str) -> bool {
 }
 
 #[tim_macros::scenario]
-async fn restore_after_a_clean_stop_repeats_withdrawals_without_approval() {
+async fn only_the_first_restore_after_a_clean_stop_needs_no_approval() {
     let mut original = Original::start(1).await;
     let place = original.back_up();
     original.withdraw().await;
@@ -123,6 +135,12 @@ async fn restore_after_a_clean_stop_repeats_withdrawals_without_approval() {
     restored.run_all().await;
     original.assert_withdrawn(&restored).await;
     assert_eq!(restored.status(0).await["rewind"]["acknowledged"], false);
+
+    // Its records have not reached the original's log, as under another cluster ID.
+    restored.terminate(0).await;
+    let mut again = original.restore(&place);
+    again.spawn(0);
+    again.until_text(0, "/status", "TIM-S221").await;
 }
 
 #[tim_macros::scenario]
@@ -164,16 +182,7 @@ async fn peer_repeats_a_dead_nodes_withdrawals_and_keeps_later_grants() {
         .unwrap();
     alice.change_password("an earlier secret", "secret").await;
     alice.close().await;
-    let mut snapshots = Vec::new();
-    for name in &original.it.cluster.databases {
-        let file = original
-            .it
-            .cluster
-            .directory
-            .path()
-            .join(format!("data/{name}.db"));
-        snapshots.push(Snapshot::take(&file).await);
-    }
+    let snapshots = original.snapshots().await;
     original.withdraw().await;
 
     // The admin API's node, which has logged them, ends with the databases' servers.
@@ -186,4 +195,34 @@ async fn peer_repeats_a_dead_nodes_withdrawals_and_keeps_later_grants() {
     cluster.run(0).await;
     original.assert_withdrawn(&original.it.cluster).await;
     assert!(admits(&original.it.cluster, "alice", "secret").await);
+}
+
+#[tim_macros::scenario]
+async fn node_that_was_cut_off_before_it_failed_leaves_the_log_incomplete() {
+    let mut original = Original::start(3).await;
+    let snapshots = original.snapshots().await;
+    for peer in [1, 2] {
+        original.it.cluster.cut(0, peer);
+    }
+    original.it.cluster.advance(Duration::from_secs(10)).await;
+    original
+        .change("PUT", 2, "/block", json!({"seconds": 86_400}))
+        .await;
+    let cluster = &mut original.it.cluster;
+    cluster.kill(0);
+    for peer in [1, 2] {
+        cluster.heal(0, peer);
+    }
+    for snapshot in &snapshots {
+        snapshot.promote().await;
+    }
+    cluster.until_text(1, "/status", "TIM-S221").await;
+
+    cluster.run(0).await;
+    let cluster = &original.it.cluster;
+    eventually("the databases open", async || {
+        cluster.status(0).await["rewind"]["awaitsReplay"] == false && admits(cluster, "alice", "secret").await
+    })
+    .await;
+    assert!(!admits(cluster, "banned", "secret").await);
 }

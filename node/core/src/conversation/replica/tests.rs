@@ -4,6 +4,7 @@ mod changes;
 mod inbox;
 mod invitations;
 mod messenger;
+mod repeat;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

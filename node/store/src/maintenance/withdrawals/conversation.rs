@@ -1,10 +1,11 @@
 //! Repeats the withdrawals and erasures of one commit in a conversation. It adds no entry, because clients
-//! have received the lost one.
+//! fetch their history again after a rewind.
 
 use tim_core::conversation::{Annotations, ConversationState, EntryKind, RoomMember};
 use tim_core::id::{AccountId, ConversationId, MessageKey, Seq};
 use tim_core::withdrawal::ConversationWithdrawal;
 
+use super::replicated;
 use crate::operations::erase::replace_room;
 use crate::sql::admit::ConversationKey;
 use crate::sql::error::StoreError;
@@ -21,13 +22,20 @@ pub(super) async fn repeat(
     record: &ConversationWithdrawal,
 ) -> Result<(), StoreError> {
     let id = &record.conversation;
+    // A federated conversation admits content by its present state. A write that came before the lost
+    // messages have returned would void them, so it waits for `replicated::settle`.
+    if let Some(events) = record.replicated.as_ref().filter(|events| !events.is_signed) {
+        replicated::repeat_writes(transaction, record, &events.writes).await?;
+    }
     let stored = conversation::lock(transaction, id).await?;
     let is_new = stored.is_none();
     let (state, is_room) = stored.unwrap_or_default();
     let is_lost = state.last_timestamp_ns < record.timestamp_ns;
     let mut is_changed = false;
+    // Peers return an edit, and need its message for that.
+    let is_alone = record.replicated.is_none();
+    let edited: &[(Seq, MessageKey)] = if is_lost && is_alone { &record.edited } else { &[] };
     // A message's key tells it from a later one with its number, so an erasure needs no other check.
-    let edited: &[(Seq, MessageKey)] = if is_lost { &record.edited } else { &[] };
     for (seq, key) in [&record.erased[..], edited].concat() {
         is_changed |= erase_entry(transaction, id, &state, seq, Some(key)).await?;
     }
@@ -38,9 +46,11 @@ pub(super) async fn repeat(
         is_changed |= unpin(transaction, record, &state).await?;
     }
     let mut relations = state.relations;
-    if is_lost && is_room {
+    let has_registers = record.is_signed() || (!is_alone && state.replica.is_some());
+    let lacks_access = is_lost && !has_registers;
+    if lacks_access && is_room {
         is_changed |= repeat_in_room(transaction, record, &state).await?;
-    } else if is_lost {
+    } else if lacks_access {
         relations = record.repeated_relations(relations);
     }
     if !is_changed && relations == state.relations {
@@ -187,7 +197,7 @@ async fn unpin(
     Ok(is_changed)
 }
 
-fn key_rows((slot, conversation): ConversationKey, account: Option<[u8; 16]>) -> KeyRows {
+pub(super) fn key_rows((slot, conversation): ConversationKey, account: Option<[u8; 16]>) -> KeyRows {
     let mut keys = KeyRows::new();
     keys.row()
         .number(0)
@@ -197,6 +207,17 @@ fn key_rows((slot, conversation): ConversationKey, account: Option<[u8; 16]>) ->
         keys.bytes(&account);
     }
     keys
+}
+
+#[tim_macros::boxed]
+pub(super) async fn member_row(
+    transaction: &Transaction,
+    key: ConversationKey,
+    account: &AccountId,
+) -> Result<RoomMember, StoreError> {
+    let keys = key_rows(key, Some(transaction.database.keys().account(account)));
+    let stored = room::members_by(transaction, keys, |_| key.1).await?.pop();
+    Ok(stored.map_or_else(|| RoomMember::non_member(account.clone()), |(_, row)| row))
 }
 
 /// Returns whether anything has changed.
@@ -217,9 +238,7 @@ async fn repeat_in_room(
     let mut after = before.clone();
     let mut is_changed = false;
     for member in &record.members {
-        let keys = key_rows(key, Some(transaction.database.keys().account(&member.account)));
-        let stored = room::members_by(transaction, keys, |_| key.1).await?.pop();
-        let stored = stored.map_or_else(|| RoomMember::non_member(member.account.clone()), |(_, row)| row);
+        let stored = member_row(transaction, key, &member.account).await?;
         let mut row = stored.clone();
         member.repeat(&mut row, &mut after, state.head);
         if row != stored {

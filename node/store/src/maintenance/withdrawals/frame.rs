@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tim_core::feature::FeatureLevel;
 use tim_core::withdrawal::{Mark, SegmentId};
 
-use super::Withdrawal;
+use super::{Payer, Withdrawal};
 use crate::sql::keys::RowKey;
 use crate::sql::schema::JOURNAL;
 use crate::sql::seal::Place;
@@ -22,6 +22,8 @@ const LENGTH_BYTES: usize = 4;
 pub enum Item {
     Mark(Mark),
     Withdrawal(Withdrawal),
+    /// A payer has used its share of the log, so its records are left out for a while.
+    Excess(Payer),
 }
 
 impl Item {

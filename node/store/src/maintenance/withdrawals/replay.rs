@@ -7,7 +7,7 @@ use tim_core::mailbox::{Context, Operation};
 use tim_core::placement;
 use tim_core::withdrawal::ConversationWithdrawal;
 
-use super::{Deleted, Withdrawal, conversation};
+use super::{Deleted, Withdrawal, conversation, replicated};
 use crate::operations::account;
 use crate::sql::admit::Admitted;
 use crate::sql::column::Flag;
@@ -116,6 +116,26 @@ async fn repeat_commits(
     Ok(())
 }
 
+/// Finishes the replay of a commit in a replicated conversation, once its events have had time to return.
+/// Returns whether the peers have, or will get, all of its withdrawals. Safe to repeat at any later time.
+#[tim_macros::boxed]
+pub async fn settle_conversation(
+    database: &Database,
+    epoch: Epoch,
+    record: &ConversationWithdrawal,
+) -> Result<bool, StoreError> {
+    let Some(events) = &record.replicated else {
+        return Ok(true);
+    };
+    let settled = database.transact(Access::Write, async |transaction| {
+        transaction
+            .admit_one(&record.conversation.0, epoch, Access::Write)
+            .await?;
+        replicated::settle(transaction, record, events).await
+    });
+    settled.await
+}
+
 /// Returns the timestamp of a conversation's newest entry, or 0.
 #[tim_macros::boxed]
 pub async fn newest_ns(
@@ -155,7 +175,9 @@ async fn repeat_in(
         | Withdrawal::Keys(account, _)
         | Withdrawal::Deletion(Deleted { account, .. })
         | Withdrawal::Push { account, .. } => account.as_bytes(),
-        Withdrawal::Token { slot, key, version } => {
+        Withdrawal::Token {
+            slot, key, version, ..
+        } => {
             transaction.admit_slot(*slot, epoch, Access::Write).await?;
             let row = transaction.lock::<entity::Token>((*slot, *key)).await?;
             let ended = row.filter(|row| row.version < *version).map(|row| entity::Token {

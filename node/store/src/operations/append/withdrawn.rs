@@ -1,10 +1,11 @@
 //! Finds the withdrawals and erasures in a decision, for the withdrawal log.
 
 use tim_core::conversation::{
-    Annotations, ConversationBatch, ConversationState, Decision, RoomMember, Verdict,
+    Annotations, ConversationBatch, ConversationState, Decision, Operation, RoomMember, RoomOperation,
+    Verdict,
 };
-use tim_core::id::Seq;
-use tim_core::withdrawal::ConversationWithdrawal;
+use tim_core::id::{AccountId, Seq};
+use tim_core::withdrawal::{ConversationWithdrawal, ReplicatedWithdrawal};
 
 use super::load::Target;
 use crate::sql::withdrawal::Withdrawal;
@@ -20,9 +21,9 @@ pub(super) fn of(
         verdicts,
         state,
         members,
+        events,
         annotations,
         changed: true,
-        ..
     } = decision
     else {
         return None;
@@ -55,5 +56,37 @@ pub(super) fn of(
             record.reactions.push((*seq, key, account));
         }
     }
-    (!record.is_empty()).then(|| Withdrawal::Conversation(Box::new(record)))
+    if record.is_empty() {
+        return None;
+    }
+    let replica = state.replica.as_deref();
+    record.replicated =
+        replica.map(|own| ReplicatedWithdrawal::of(own.is_signed, events, &batch.submissions));
+    record.actors = actors(batch, verdicts);
+    Some(Withdrawal::Conversation(Box::new(record)))
+}
+
+/// Returns the senders that have done more than add content, or none if one of them is no user.
+fn actors(batch: &ConversationBatch, verdicts: &[Verdict]) -> Vec<AccountId> {
+    let mut actors = Vec::new();
+    for (submission, verdict) in batch.submissions.iter().zip(verdicts) {
+        let is_content = matches!(
+            submission.operation,
+            Operation::Message
+                | Operation::Application
+                | Operation::React(_)
+                | Operation::Room(
+                    RoomOperation::Message | RoomOperation::Application | RoomOperation::React(_)
+                )
+        );
+        let acts =
+            matches!(verdict, Verdict::Store { erases_edits, .. } if !is_content || !erases_edits.is_empty());
+        if acts && !actors.contains(&submission.sender) {
+            actors.push(submission.sender.clone());
+        }
+    }
+    if actors.iter().any(AccountId::is_reserved) {
+        actors.clear();
+    }
+    actors
 }

@@ -19,9 +19,10 @@ pub(super) fn check(bytes: &[u8]) {
     let mark = match item {
         Item::Mark(mark) => Some(mark),
         Item::Withdrawal(withdrawal) => {
-            let _ = withdrawal.slot();
+            let _ = (withdrawal.slot(), withdrawal.payers());
             None
         }
+        Item::Excess(_) => None,
     };
     let stream = StreamId(1);
     let mut log = Coverage::default();

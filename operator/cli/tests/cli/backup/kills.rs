@@ -223,8 +223,21 @@ fn full_killed_restore_is_not_served_and_can_be_repeated() {
         fails(&site.place, &restore, 5, "TIM-S157");
         let again = manifest(&site.place, "backup --to again");
         assert_eq!(again["rows"], taken["rows"], "{phase:?}");
+        // The other sites have restored the same backup, and this one lacks their withdrawals.
+        let _up = site.place.start(&["up", "chat.yaml"]);
+        site.place
+            .await_status("a rewind that takes an acknowledgement", |status| {
+                let rewind = &status["rewind"];
+                let is_closed = rewind["message"]
+                    .to_string()
+                    .contains("wait for the withdrawal log");
+                status["nodes"][0]["state"] == "serving" && (is_closed || rewind["lostAccounts"].is_number())
+            });
+        succeeds(&site.place, "acknowledge chat --yes --timeout=1h");
+        let status = site.place.await_healthy(1);
+        let url = status["nodes"][0]["clientUrl"].as_str().unwrap();
         let mut content = Vec::new();
-        as_author(&site.up(), false, async |client, chat| {
+        as_author(url, false, async |client, chat| {
             client.download(chat, mid, .., &mut content).await.unwrap();
             client
                 .send_text(client.node(), "after the restore")
