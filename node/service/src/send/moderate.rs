@@ -11,7 +11,7 @@ use crate::draft::Draft;
 use crate::error::Error;
 use crate::policy::WritePath;
 use crate::principal::Principal;
-use crate::send_hook::{Item, Kind, Verdict};
+use crate::send_hook::{Item, Kind, SendHook, Verdict};
 use crate::tenants::settings::tenant_for;
 use bytes::Bytes;
 use tim_catalogue::protocol::REFUSED_BY_HOOK;
@@ -158,6 +158,16 @@ fn refusal(reason: &str) -> Error {
     Error::refused(ErrorCode::PermissionDenied, &REFUSED_BY_HOOK, detail)
 }
 
+/// Calls a hook for content that is not stored. Returns its replacement, if there is one.
+async fn check_unstored(hook: &SendHook, item: Item) -> Result<Option<Box<TimMessage>>, Error> {
+    match hook.check(item, Trace::current()).await? {
+        Verdict::Allow => Ok(None),
+        Verdict::Replace { content } => Ok(Some(content.0)),
+        Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),
+        Verdict::Refuse { reason: None } => Err(refusal(NOT_ALLOWED)),
+    }
+}
+
 impl SendPath {
     /// Like [`Self::call_send_hook`], for a request whose task does nothing else meanwhile.
     pub(super) async fn await_send_hook(&self, unmoderated: Box<Unmoderated>) -> Result<Draft, Error> {
@@ -231,12 +241,8 @@ impl SendPath {
             is_partial: true,
             content: decode(&Body::new(message, room).seal(from, to, None).0)?,
         };
-        match hook.check(item, Trace::current()).await? {
-            Verdict::Allow => Ok(text),
-            Verdict::Replace { content } => Ok(content.0.data_string.unwrap_or_default()),
-            Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),
-            Verdict::Refuse { reason: None } => Err(refusal(NOT_ALLOWED)),
-        }
+        let replacement = check_unstored(hook, item).await?;
+        Ok(replacement.map_or(text, |content| content.data_string.unwrap_or_default()))
     }
 
     /// Calls the send hook for the text of a presence, which cannot be replaced.
@@ -266,10 +272,9 @@ impl SendPath {
                 ..notice(presence.status.clone().unwrap_or_default())
             },
         };
-        match hook.check(item, Trace::current()).await? {
-            Verdict::Allow => Ok(()),
-            Verdict::Refuse { reason: Some(reason) } => Err(refusal(&reason.0)),
-            Verdict::Refuse { reason: None } | Verdict::Replace { .. } => Err(refusal(NOT_ALLOWED)),
+        match check_unstored(hook, item).await? {
+            None => Ok(()),
+            Some(_) => Err(refusal(NOT_ALLOWED)),
         }
     }
 
