@@ -76,26 +76,32 @@ async fn reset_one(
 /// Clears and hides an account's direct conversations. Their peers keep the messages.
 #[crate::boxed]
 pub(in crate::accounts) async fn clear_history(runtime: &Runtime, id: &AccountId) -> Result<(), Report> {
-    let databases = &runtime.databases;
-    let all = Visibility::all();
-    for listed in databases.listed(id).await? {
-        if matches!(listed.what, Listed::Room(_)) {
-            continue;
-        }
-        let newest = HistoryRange::up_to(None);
-        let (page, _) = databases
-            .visible_history(&listed.conversation, &all, newest, 1, PAGE_BYTES)
-            .await?;
-        if let Some(mid) = page.first().map(Entry::mid) {
-            let change = MemberStateChange {
-                clear: Some(mid),
-                hide: Some(mid),
-                ..MemberStateChange::default()
-            };
-            change_state(runtime, id, listed.conversation, change).await?;
-        }
-    }
-    Ok(())
+    let mut listed = runtime.databases.listed(id).await?;
+    listed.retain(|listed| !matches!(listed.what, Listed::Room(_)));
+    stream::iter(listed)
+        .map(Ok)
+        .try_for_each_concurrent(CONCURRENT_MAX, |listed| {
+            clear_one(runtime, id, listed.conversation)
+        })
+        .await
+}
+
+#[crate::boxed]
+async fn clear_one(runtime: &Runtime, id: &AccountId, conversation: ConversationId) -> Result<(), Report> {
+    let (all, newest) = (Visibility::all(), HistoryRange::up_to(None));
+    let (page, _) = runtime
+        .databases
+        .visible_history(&conversation, &all, newest, 1, PAGE_BYTES)
+        .await?;
+    let Some(mid) = page.first().map(Entry::mid) else {
+        return Ok(());
+    };
+    let change = MemberStateChange {
+        clear: Some(mid),
+        hide: Some(mid),
+        ..MemberStateChange::default()
+    };
+    change_state(runtime, id, conversation, change).await
 }
 
 async fn change_state(
