@@ -75,6 +75,7 @@ mod storage;
 mod streamed_messages;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod takeover;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod tenant_data;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 pub(crate) mod tenants;
