@@ -217,13 +217,19 @@ spec:
                     format: int64
                     type: integer
                   damagedRows:
-                    description: Number of database rows that do not decrypt, and
-                      of conversations that disagree with their messages.
+                    description: |-
+                      Number of database rows that do not decrypt, of conversations that disagree with their messages, and
+                      of tables without a primary key.
                     format: int64
                     type: integer
                   lostAttachments:
                     description: Number of attachments that have not been deleted,
                       but have no file.
+                    format: int64
+                    type: integer
+                  lostSlots:
+                    default: 0
+                    description: Number of slots whose database was lost.
                     format: int64
                     type: integer
                 required:
@@ -292,13 +298,17 @@ spec:
                 - updatedAt
                 type: object
               storageKey:
-                description: Storage key that a restore needs. The backup does not
-                  contain it. Set once complete.
+                description: Storage key that a restore needs. Set once complete.
                 properties:
                   id:
                     description: Newest key that the backup needs, as GENERATION-HASH.
                       Later versions of the Secret also contain it.
                     maxLength: 128
+                    type: string
+                  recoveryKey:
+                    description: Fingerprint of the recovery key that also opens the
+                      backup.
+                    maxLength: 64
                     type: string
                   secretName:
                     description: Secret that held the key when the backup completed.
@@ -522,8 +532,8 @@ spec:
                   by `tim up`.
                 properties:
                   retention:
-                    description: Deletes old scheduled backups. If omitted, every
-                      completed backup is kept.
+                    description: Deletes old scheduled backups. Required with a new
+                      schedule.
                     properties:
                       keepDays:
                         description: Also keeps every backup that is younger than
@@ -644,6 +654,12 @@ spec:
                 required:
                 - s3
                 type: object
+                x-kubernetes-validations:
+                - message: TIM-C102 backup.schedule needs backup.retention, or erased
+                    data stays in the backups for ever
+                  optionalOldSelf: true
+                  rule: '!has(self.schedule) || has(self.retention) || oldSelf.hasValue()
+                    && has(oldSelf.value().schedule) && !has(oldSelf.value().retention)'
               calls:
                 description: |-
                   The TURN server for voice and video calls. Without one, calls need a direct path between the devices.
@@ -885,6 +901,10 @@ spec:
                 items:
                   description: A database that holds partitions.
                   properties:
+                    acceptCommitLoss:
+                      description: Lets it get data although its server does not flush
+                        commits, so a crash can lose messages.
+                      type: boolean
                     capacity:
                       description: |-
                         In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it
@@ -893,9 +913,8 @@ spec:
                       pattern: ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$
                       type: string
                     dsnSecretRef:
-                      description: |-
-                        Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it,
-                        `tim up` uses a SQLite file.
+                      description: Secret that contains the DSN (`sqlite:`, `postgres:`
+                        or `mysql:`).
                       properties:
                         key:
                           default: dsn
@@ -1477,7 +1496,7 @@ spec:
                   capacity:
                     description: |-
                       The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is
-                      twice as large, plus 256Mi.
+                      twice as large, plus 256Mi, and the default follows from the volume.
                     maxLength: 16
                     pattern: ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$
                     type: string
@@ -1689,8 +1708,8 @@ spec:
                         type: string
                       approvedPlan:
                         description: |-
-                          The `status.balance.plan.id` of the plan that may run. It approves no other plan, and only Manual
-                          approval needs it.
+                          The `status.balance.plan.id` of the plan that may run. Only Manual approval needs it, and the first
+                          plan of Declarative mode (`status.layoutPlan.awaitsApproval`).
                         maxLength: 13
                         pattern: ^plan-[0-9a-f]{8}$
                         type: string
@@ -1964,10 +1983,10 @@ spec:
                 type: object
               rebalance:
                 description: Spreads sessions over the nodes after scaling or a restart.
-                  Off by default.
+                  On by default.
                 properties:
                   enabled:
-                    default: false
+                    default: true
                     description: |-
                       Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the
                       mean.
@@ -1991,8 +2010,8 @@ spec:
                 type: integer
               restore:
                 description: |-
-                  Fills the empty databases of a new cluster from a backup before any node starts. The storage key must
-                  be provided. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
+                  Restores a backup before any node starts, into new managed databases or empty `databases`. The storage
+                  key must exist. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
                 properties:
                   backupName:
                     description: Name of the backup under the bucket's prefix, as
@@ -2321,8 +2340,10 @@ spec:
             - message: 'TIM-C102 partitioning.balance has no effect without mode:
                 Balanced'
               rule: '!has(self.partitioning) || !has(self.partitioning.balance) ||
-                has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode
-                == ''Balanced'''
+                has(self.managedDatabases) || has(self.partitioning.mode) && (self.partitioning.mode
+                == ''Balanced'' || self.partitioning.mode == ''Declarative'' && has(self.partitioning.balance.approvedPlan)
+                && self.partitioning.balance.approval != ''Manual'' && !has(self.partitioning.balance.maintenanceWindows)
+                && !has(self.partitioning.balance.spareThresholdPercent))'
             - message: 'TIM-C102 listeners: border has no effect without dataCenter
                 or federation'
               rule: has(self.dataCenter) || has(self.federation) || self.listeners.all(l,
@@ -2714,6 +2735,8 @@ spec:
                       - Serving
                       - Draining
                       - Retired
+                      - Replaced
+                      - Lost
                       type: string
                     template:
                       description: The type of its object. Unset without a template.
@@ -2767,6 +2790,10 @@ spec:
               layoutPlan:
                 description: Remaining steps towards the layout. Unset in Manual mode.
                 properties:
+                  awaitsApproval:
+                    description: After a switch to Declarative mode, the ID that `balance.approvedPlan`
+                      must name before a step runs.
+                    type: string
                   firstStep:
                     default: 0
                     description: Number of the first TimRepartition (CLUSTER-layout-NUMBER)

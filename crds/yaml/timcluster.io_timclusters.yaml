@@ -7,16 +7,7 @@ spec:
   names: {categories: [tim], kind: TimCluster, plural: timclusters, shortNames: [timc], singular: timcluster}
   scope: Namespaced
   versions:
-  - additionalPrinterColumns:
-    - {description: "Desired number of nodes.", jsonPath: ".spec.replicas", name: Desired, type: integer}
-    - {description: "Number of ready nodes.", jsonPath: ".status.readyReplicas", name: Ready, type: integer}
-    - {description: "Summary of the cluster state.", jsonPath: ".status.phase", name: Phase, type: string}
-    - {description: "Number of ranges in the partition map.", jsonPath: ".status.partitions.ranges", name: Partitions, type: integer}
-    - {description: "Version that all nodes run.", jsonPath: ".status.version", name: Version, type: string}
-    - {jsonPath: ".metadata.creationTimestamp", name: Age, type: date}
-    - {description: "Reason for the current phase.", jsonPath: ".status.phaseReason", name: Reason, priority: 1, type: string}
-    - {description: "What the balancer is doing.", jsonPath: ".status.balance.state", name: Balance, priority: 1, type: string}
-    - {description: "Progress of the balancer's plan.", jsonPath: ".status.balance.plan.percent", name: Percent, priority: 1, type: integer}
+  - additionalPrinterColumns: [{description: "Desired number of nodes.", jsonPath: ".spec.replicas", name: Desired, type: integer}, {description: "Number of ready nodes.", jsonPath: ".status.readyReplicas", name: Ready, type: integer}, {description: "Summary of the cluster state.", jsonPath: ".status.phase", name: Phase, type: string}, {description: "Number of ranges in the partition map.", jsonPath: ".status.partitions.ranges", name: Partitions, type: integer}, {description: "Version that all nodes run.", jsonPath: ".status.version", name: Version, type: string}, {jsonPath: ".metadata.creationTimestamp", name: Age, type: date}, {description: "Reason for the current phase.", jsonPath: ".status.phaseReason", name: Reason, priority: 1, type: string}, {description: "What the balancer is doing.", jsonPath: ".status.balance.state", name: Balance, priority: 1, type: string}, {description: "Progress of the balancer's plan.", jsonPath: ".status.balance.plan.percent", name: Percent, priority: 1, type: integer}]
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -35,120 +26,48 @@ spec:
                       bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
                       credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
-                      credentialsSecretRef:
-                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart."
-                        properties:
-                          accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}
-                          name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                          secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}
-                        required: [name]
-                        type: object
+                      credentialsSecretRef: {description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart.", properties: {accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}, secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                       endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
                       prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
                       region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
                       virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
                     required: [bucket]
                     type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}
+                    x-kubernetes-validations: [{message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}]
                 type: object
               backup:
                 description: "Destination, schedule and retention of backups. Skipped by `tim up`."
                 properties:
-                  retention:
-                    description: "Deletes old scheduled backups. If omitted, every completed backup is kept."
-                    properties:
-                      keepDays: {description: "Also keeps every backup that is younger than this many days.", maximum: 3650.0, minimum: 1.0, type: integer}
-                      keepLast: {description: "Keeps this many of the newest backups, whatever their age.", maximum: 1000.0, minimum: 1.0, type: integer}
-                    required: [keepLast]
-                    type: object
+                  retention: {description: "Deletes old scheduled backups. Required with a new schedule.", properties: {keepDays: {description: "Also keeps every backup that is younger than this many days.", maximum: 3650.0, minimum: 1.0, type: integer}, keepLast: {description: "Keeps this many of the newest backups, whatever their age.", maximum: 1000.0, minimum: 1.0, type: integer}}, required: [keepLast], type: object}
                   s3:
                     description: "Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups\nwhere they are."
                     properties:
                       bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
                       credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
-                      credentialsSecretRef:
-                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart."
-                        properties:
-                          accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}
-                          name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                          secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}
-                        required: [name]
-                        type: object
+                      credentialsSecretRef: {description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart.", properties: {accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}, secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                       endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
                       prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
                       region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
                       virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
                     required: [bucket]
                     type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}
+                    x-kubernetes-validations: [{message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}]
                   schedule: {description: "Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,\nbackups are taken only on request.", maxLength: 128, pattern: "^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$", type: string}
                   timeoutSeconds: {default: 21600, description: "Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup\nis overdue.", maximum: 604800.0, minimum: 60.0, type: integer}
                   verifyIntervalHours: {description: "Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0\ndisables them.", maximum: 8760.0, minimum: 0.0, type: integer}
                 required: [s3]
                 type: object
-              calls:
-                description: "The TURN server for voice and video calls. Without one, calls need a direct path between the devices.\nA change triggers a rolling restart."
-                properties:
-                  turn:
-                    description: "Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy\nit."
-                    properties:
-                      secretRef:
-                        description: "Secret that contains the shared secret. Nodes reload its content without a restart."
-                        properties:
-                          key: {default: secret, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
-                          name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                        required: [name]
-                        type: object
-                      urls:
-                        description: "URLs at which clients reach it, such as `turn:turn.example.org:3478`."
-                        items: {type: string}
-                        maxItems: 8
-                        minItems: 1
-                        type: array
-                    required: [secretRef, urls]
-                    type: object
-                type: object
+                x-kubernetes-validations: [{message: "TIM-C102 backup.schedule needs backup.retention, or erased data stays in the backups for ever", optionalOldSelf: true, rule: "!has(self.schedule) || has(self.retention) || oldSelf.hasValue() && has(oldSelf.value().schedule) && !has(oldSelf.value().retention)"}]
+              calls: {description: "The TURN server for voice and video calls. Without one, calls need a direct path between the devices.\nA change triggers a rolling restart.", properties: {turn: {description: "Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy\nit.", properties: {secretRef: {description: "Secret that contains the shared secret. Nodes reload its content without a restart.", properties: {key: {default: secret, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}, urls: {description: "URLs at which clients reach it, such as `turn:turn.example.org:3478`.", items: {type: string}, maxItems: 8, minItems: 1, type: array}}, required: [secretRef, urls], type: object}}, type: object}
               clusterId: {description: "Identifies the cluster in databases, certificates and handshakes. Immutable. Defaults to\nNAMESPACE.NAME.", maxLength: 105, minLength: 1, pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", type: string}
               commonMetadata:
                 description: "Labels and annotations for every generated object, including pods and volume claims. A change restarts\nno node."
                 properties:
-                  annotations:
-                    additionalProperties: {maxLength: 4096, type: string}
-                    description: "Annotations to add."
-                    maxProperties: 32
-                    type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}
-                  labels:
-                    additionalProperties: {maxLength: 63, pattern: "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$", type: string}
-                    description: "Labels to add."
-                    maxProperties: 32
-                    type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 labels: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}
-                    - {message: "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by", rule: "self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))"}
+                  annotations: {additionalProperties: {maxLength: 4096, type: string}, description: "Annotations to add.", maxProperties: 32, type: object, x-kubernetes-validations: [{message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}]}
+                  labels: {additionalProperties: {maxLength: 63, pattern: "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$", type: string}, description: "Labels to add.", maxProperties: 32, type: object, x-kubernetes-validations: [{message: "TIM-C102 labels: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}, {message: "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by", rule: "self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))"}]}
                 type: object
-              config:
-                description: "Node configuration overrides."
-                properties:
-                  inline: {description: "Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section\n(`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses\nand paths. A change triggers a rolling restart.", type: object, x-kubernetes-preserve-unknown-fields: true}
-                  secretRefs:
-                    description: "Secrets that contain additional TOML configuration. Later entries override earlier ones."
-                    items:
-                      description: "One key of a Secret that holds TOML."
-                      properties:
-                        key: {default: tim.toml, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
-                        name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                      required: [name]
-                      type: object
-                    maxItems: 8
-                    type: array
-                    x-kubernetes-list-map-keys: [name, key]
-                    x-kubernetes-list-type: map
-                type: object
+              config: {description: "Node configuration overrides.", properties: {inline: {description: "Keys of node.toml, in dotted form (`sessions.commands_off: [14]`) or nested by section\n(`sessions: {commands_off: [14]}`). They override the operator's settings, except identity, addresses\nand paths. A change triggers a rolling restart.", type: object, x-kubernetes-preserve-unknown-fields: true}, secretRefs: {description: "Secrets that contain additional TOML configuration. Later entries override earlier ones.", items: {description: "One key of a Secret that holds TOML.", properties: {key: {default: tim.toml, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}, maxItems: 8, type: array, x-kubernetes-list-map-keys: [name, key], x-kubernetes-list-type: map}}, type: object}
               dataCenter:
                 description: "Replication with the clusters of other data centres."
                 properties:
@@ -169,39 +88,21 @@ spec:
                     type: array
                     x-kubernetes-list-map-keys: [name]
                     x-kubernetes-list-type: map
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 dataCenter.members: at most 8 may be in service. try: retire one first", rule: "size(self.filter(m, !m.retired)) <= 8"}
-                    - {message: "TIM-C102 dataCenter.members: two members cannot share a number", rule: "self.all(m, self.exists_one(other, other.number == m.number))"}
-                    - {message: "TIM-C104 dataCenter.members: a member cannot be removed, renamed or renumbered. try: retired: true", rule: "oldSelf.all(old, self.exists(m, m.name == old.name && m.number == old.number))"}
-                    - {message: "TIM-C104 dataCenter.members: retirement cannot be undone. try: add a member with a new name and number", rule: "oldSelf.all(old, !old.retired || self.all(m, m.name != old.name || m.retired))"}
-                    - {message: "TIM-C104 dataCenter.members: a new member needs a higher number than all existing ones", rule: "self.all(m, oldSelf.exists(old, old.name == m.name || old.number == m.number) || oldSelf.all(old, old.number < m.number))"}
+                    x-kubernetes-validations: [{message: "TIM-C102 dataCenter.members: at most 8 may be in service. try: retire one first", rule: "size(self.filter(m, !m.retired)) <= 8"}, {message: "TIM-C102 dataCenter.members: two members cannot share a number", rule: "self.all(m, self.exists_one(other, other.number == m.number))"}, {message: "TIM-C104 dataCenter.members: a member cannot be removed, renamed or renumbered. try: retired: true", rule: "oldSelf.all(old, self.exists(m, m.name == old.name && m.number == old.number))"}, {message: "TIM-C104 dataCenter.members: retirement cannot be undone. try: add a member with a new name and number", rule: "oldSelf.all(old, !old.retired || self.all(m, m.name != old.name || m.retired))"}, {message: "TIM-C104 dataCenter.members: a new member needs a higher number than all existing ones", rule: "self.all(m, oldSelf.exists(old, old.name == m.name || old.number == m.number) || oldSelf.all(old, old.number < m.number))"}]
                   name: {description: "The member that this cluster is. Immutable.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
                   resync: {default: 0, description: "Raise this after restoring a backup. The nodes then stay unready until they have caught up with the\npeers.", maximum: 1000000.0, minimum: 0.0, type: integer}
-                  secretRef:
-                    description: "Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints\none. If the manifests do not define it, `tim up` generates it."
-                    properties:
-                      name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                    required: [name]
-                    type: object
+                  secretRef: {description: "Secret with `storage.key` and `link.key`, equal in all data centres. `tim secret datacenters` prints\none. If the manifests do not define it, `tim up` generates it.", properties: {name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                 required: [members, name, secretRef]
                 type: object
-                x-kubernetes-validations:
-                - {message: "TIM-C104 dataCenter.name cannot be changed: stored messages carry the member's number. try: a new TimCluster", rule: "self.name == oldSelf.name"}
-                - {message: "TIM-C104 dataCenter.resync cannot be lowered", rule: "self.resync >= oldSelf.resync"}
-                - {message: "TIM-C102 dataCenter.name must be a member that is not retired. try: list it in members, or delete the TimCluster of a retired data centre", rule: "self.members.exists(m, m.name == self.name && !m.retired)"}
+                x-kubernetes-validations: [{message: "TIM-C104 dataCenter.name cannot be changed: stored messages carry the member's number. try: a new TimCluster", rule: "self.name == oldSelf.name"}, {message: "TIM-C104 dataCenter.resync cannot be lowered", rule: "self.resync >= oldSelf.resync"}, {message: "TIM-C102 dataCenter.name must be a member that is not retired. try: list it in members, or delete the TimCluster of a retired data centre", rule: "self.members.exists(m, m.name == self.name && !m.retired)"}]
               databases:
                 description: "Databases that store the partitions. Without these or `managedDatabases`, the cluster is limited to\none node, with a SQLite file on its volume."
                 items:
                   description: "A database that holds partitions."
                   properties:
+                    acceptCommitLoss: {description: "Lets it get data although its server does not flush commits, so a crash can lose messages.", type: boolean}
                     capacity: {description: "In Balanced mode, the space for its rows and indexes, such as 500Gi. The status then forecasts when it\nis full.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
-                    dsnSecretRef:
-                      description: "Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`). If the manifests do not define it,\n`tim up` uses a SQLite file."
-                      properties:
-                        key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
-                        name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                      required: [name]
-                      type: object
+                    dsnSecretRef: {description: "Secret that contains the DSN (`sqlite:`, `postgres:` or `mysql:`).", properties: {key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                     name: {description: "Database name used in the partition map.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
                     spare: {description: "In Balanced mode, keeps the database empty until another one nears its `capacity`.", type: boolean}
                     weight: {description: "In Balanced mode, the database's share of the data relative to the others. Defaults to 1; 0 empties\nit.", maximum: 100.0, minimum: 0.0, type: integer}
@@ -211,212 +112,76 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys: [name]
                 x-kubernetes-list-type: map
-              disruption:
-                default: {maxUnavailable: 1}
-                description: "PodDisruptionBudget settings."
-                properties:
-                  maxUnavailable: {default: 1, description: "Maximum number of nodes unavailable during voluntary disruptions. 0 blocks evictions.", format: int32, maximum: 1000.0, minimum: 0.0, type: integer}
-                  replaceLostPodAfterSeconds: {description: "Replaces a pod on a lost machine (TIM-K123), and its volume, this long after the pod's grace period\nhas ended. That happens only while the control group has a quorum without it, and never to a volume\nwith a SQLite database. If unset, an administrator replaces it. Ignored by `tim up`.", maximum: 604800.0, minimum: 30.0, type: integer}
-                type: object
-              drain:
-                default: {connectionsPerSecond: 500, onTimeout: Force, settleSeconds: 5, timeoutSeconds: 300}
-                description: "Connection draining before a node stops."
-                properties:
-                  connectionsPerSecond: {default: 500, description: "Connections closed per second. Limits the reconnect load on the remaining nodes.", format: int64, maximum: 100000.0, minimum: 1.0, type: integer}
-                  onTimeout: {default: Force, description: "Action to take when the drain times out.", enum: [Force, Wait], type: string}
-                  settleSeconds: {default: 5, description: "Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers\ntime to update.", format: int64, maximum: 3600.0, minimum: 0.0, type: integer}
-                  timeoutSeconds: {default: 300, description: "Drain timeout, in seconds.", format: int64, maximum: 86400.0, minimum: 1.0, type: integer}
-                type: object
+              disruption: {default: {maxUnavailable: 1}, description: "PodDisruptionBudget settings.", properties: {maxUnavailable: {default: 1, description: "Maximum number of nodes unavailable during voluntary disruptions. 0 blocks evictions.", format: int32, maximum: 1000.0, minimum: 0.0, type: integer}, replaceLostPodAfterSeconds: {description: "Replaces a pod on a lost machine (TIM-K123), and its volume, this long after the pod's grace period\nhas ended. That happens only while the control group has a quorum without it, and never to a volume\nwith a SQLite database. If unset, an administrator replaces it. Ignored by `tim up`.", maximum: 604800.0, minimum: 30.0, type: integer}}, type: object}
+              drain: {default: {connectionsPerSecond: 500, onTimeout: Force, settleSeconds: 5, timeoutSeconds: 300}, description: "Connection draining before a node stops.", properties: {connectionsPerSecond: {default: 500, description: "Connections closed per second. Limits the reconnect load on the remaining nodes.", format: int64, maximum: 100000.0, minimum: 1.0, type: integer}, onTimeout: {default: Force, description: "Action to take when the drain times out.", enum: [Force, Wait], type: string}, settleSeconds: {default: 5, description: "Delay between leaving the Service and closing the first connection, in seconds. Gives load balancers\ntime to update.", format: int64, maximum: 3600.0, minimum: 0.0, type: integer}, timeoutSeconds: {default: 300, description: "Drain timeout, in seconds.", format: int64, maximum: 86400.0, minimum: 1.0, type: integer}}, type: object}
               federation:
                 description: "Membership in a network of independent clusters. Cannot be combined with `dataCenter`."
                 properties:
-                  advertise:
-                    description: "The addresses at which other clusters and clients reach this cluster."
-                    properties:
-                      border: {description: "HOST:PORT of the border listener.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
-                      clientUrl: {description: "The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the\nborder listener is exposed and the client listener has no load balancer.", maxLength: 256, pattern: "^wss?://[^ ]+$", type: string}
-                      directory: {description: "HOST:PORT of the directory listener.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
-                    type: object
-                  allow:
-                    description: "IDs of the only clusters to connect with. If empty, all are allowed."
-                    items: {maxLength: 64, pattern: "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}
-                    maxItems: 1000
-                    type: array
-                  bootstrap:
-                    description: "Clusters through which this one first joins the directory. None is built in; an empty list starts a\nnetwork."
-                    items:
-                      description: "A cluster that is already in the network. Set one of the two fields."
-                      properties:
-                        address: {description: "Its `status.federation.bootstrapAddress`, such as `/ip4/192.0.2.7/tcp/5085/p2p/CLUSTER_ID`.", maxLength: 400, pattern: "^/(ip4|ip6|dns)/[^/ ]+/tcp/[1-9][0-9]{0,4}/p2p/12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}
-                        cluster: {description: "Name of a TimCluster in the same namespace or `.tim` directory.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
-                      type: object
-                    maxItems: 32
-                    type: array
-                    x-kubernetes-list-type: atomic
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 federation.bootstrap: each entry needs either address or cluster", rule: "self.all(peer, has(peer.address) != has(peer.cluster))"}
-                  deny:
-                    description: "IDs of clusters to refuse, even if `allow` lists them."
-                    items: {maxLength: 64, pattern: "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}
-                    maxItems: 1000
-                    type: array
+                  advertise: {description: "The addresses at which other clusters and clients reach this cluster.", properties: {border: {description: "HOST:PORT of the border listener.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}, clientUrl: {description: "The `ws://` or `wss://` URL to which users fail over from their other host. It has no default if the\nborder listener is exposed and the client listener has no load balancer.", maxLength: 256, pattern: "^wss?://[^ ]+$", type: string}, directory: {description: "HOST:PORT of the directory listener.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}}, type: object}
+                  allow: {description: "IDs of the only clusters to connect with. If empty, all are allowed.", items: {maxLength: 64, pattern: "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}, maxItems: 1000, type: array}
+                  bootstrap: {description: "Clusters through which this one first joins the directory. None is built in; an empty list starts a\nnetwork.", items: {description: "A cluster that is already in the network. Set one of the two fields.", properties: {address: {description: "Its `status.federation.bootstrapAddress`, such as `/ip4/192.0.2.7/tcp/5085/p2p/CLUSTER_ID`.", maxLength: 400, pattern: "^/(ip4|ip6|dns)/[^/ ]+/tcp/[1-9][0-9]{0,4}/p2p/12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}, cluster: {description: "Name of a TimCluster in the same namespace or `.tim` directory.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}}, type: object}, maxItems: 32, type: array, x-kubernetes-list-type: atomic, x-kubernetes-validations: [{message: "TIM-C102 federation.bootstrap: each entry needs either address or cluster", rule: "self.all(peer, has(peer.address) != has(peer.cluster))"}]}
+                  deny: {description: "IDs of clusters to refuse, even if `allow` lists them.", items: {maxLength: 64, pattern: "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}, maxItems: 1000, type: array}
                   network: {description: "Name of the network. Only clusters with the same name connect. Immutable.", maxLength: 63, minLength: 1, pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", type: string}
                   partners:
                     description: "Clusters that are the standby hosts of this one's users, and whose users this one hosts in return.\nBoth sides must list each other. The first is the default."
                     items:
                       description: "A partner cluster. Set either `id` or `cluster`."
-                      properties:
-                        addressesMax: {description: "The most addresses that this cluster hosts for it. The default is 1000. With 0 it is no standby.", maximum: 20000.0, minimum: 0.0, type: integer}
-                        border: {description: "HOST:PORT of its border listener. By default the directory supplies it.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}
-                        cluster: {description: "Name of a TimCluster in the same namespace or `.tim` directory.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}
-                        id: {description: "Its `status.federation.id`.", maxLength: 64, pattern: "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}
-                        relayPort: {description: "Accepts other clusters' connections for it on this port of the directory's Service, if it has no\npublic port.", maximum: 65535.0, minimum: 1024.0, type: integer}
-                        useRelay: {description: "Receives other clusters' connections through its relay.", type: boolean}
+                      properties: {addressesMax: {description: "The most addresses that this cluster hosts for it. The default is 1000. With 0 it is no standby.", maximum: 20000.0, minimum: 0.0, type: integer}, border: {description: "HOST:PORT of its border listener. By default the directory supplies it.", maxLength: 261, pattern: "^([-A-Za-z0-9._]+|\\[[0-9A-Fa-f:.]+\\]):[1-9][0-9]{0,4}$", type: string}, cluster: {description: "Name of a TimCluster in the same namespace or `.tim` directory.", maxLength: 40, minLength: 1, pattern: "^[a-z]([-a-z0-9]*[a-z0-9])?$", type: string}, id: {description: "Its `status.federation.id`.", maxLength: 64, pattern: "^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$", type: string}, relayPort: {description: "Accepts other clusters' connections for it on this port of the directory's Service, if it has no\npublic port.", maximum: 65535.0, minimum: 1024.0, type: integer}, useRelay: {description: "Receives other clusters' connections through its relay.", type: boolean}}
                       type: object
                     maxItems: 8
                     type: array
                     x-kubernetes-list-type: atomic
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 federation.partners: each entry needs either id or cluster", rule: "self.all(partner, has(partner.id) != has(partner.cluster))"}
-                  privateNetworks:
-                    description: "Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that\nare dialled, so list only what the network needs."
-                    items: {maxLength: 64, minLength: 1, type: string}
-                    maxItems: 32
-                    type: array
+                    x-kubernetes-validations: [{message: "TIM-C102 federation.partners: each entry needs either id or cluster", rule: "self.all(partner, has(partner.id) != has(partner.cluster))"}]
+                  privateNetworks: {description: "Non-public IP ranges that nodes may dial, in CIDR notation. Other clusters choose the addresses that\nare dialled, so list only what the network needs.", items: {maxLength: 64, minLength: 1, type: string}, maxItems: 32, type: array}
                 required: [network]
                 type: object
-                x-kubernetes-validations:
-                - {message: "TIM-C104 federation.network cannot be changed: addresses and messages are signed for it. try: a new TimCluster", rule: "self.network == oldSelf.network"}
+                x-kubernetes-validations: [{message: "TIM-C104 federation.network cannot be changed: addresses and messages are signed for it. try: a new TimCluster", rule: "self.network == oldSelf.network"}]
               httpRoute:
                 description: "Creates a Gateway API HTTPRoute for the client Service. Ignored by `tim up`."
                 properties:
-                  annotations:
-                    additionalProperties: {maxLength: 4096, type: string}
-                    description: "Annotations of the HTTPRoute."
-                    maxProperties: 32
-                    type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}
-                  hostnames:
-                    description: "Host names that clients connect to. If empty, those of the Gateway's listener."
-                    items: {maxLength: 253, pattern: "^(\\*\\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$", type: string}
-                    maxItems: 16
-                    type: array
-                  parentRefs:
-                    description: "Gateways to attach the route to."
-                    items:
-                      description: "A Gateway, or one of its listeners."
-                      properties:
-                        name: {description: "Name of the Gateway.", maxLength: 253, minLength: 1, type: string}
-                        namespace: {description: "Namespace of the Gateway. Defaults to the cluster's.", maxLength: 63, minLength: 1, type: string}
-                        sectionName: {description: "Name of the Gateway's listener. If unset, all listeners that allow the route.", maxLength: 253, minLength: 1, type: string}
-                      required: [name]
-                      type: object
-                    maxItems: 8
-                    minItems: 1
-                    type: array
-                  timeouts:
-                    description: "Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which\nmay cut off attachment transfers."
-                    properties:
-                      request: {description: "Time limit for a request and its whole response, such as 90s or 1h30m. 0s disables it.", maxLength: 28, pattern: "^([0-9]{1,5}(h|m|s|ms)){1,4}$", type: string}
-                    required: [request]
-                    type: object
-                  tlsProxy:
-                    description: "IP addresses or CIDR ranges from which the gateway connects. The route is created only with them,\nbecause they confirm that clients reach the gateway only over TLS. They are added to\n`listeners.trusted_proxies`, so a change triggers a rolling restart."
-                    items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
-                    maxItems: 16
-                    type: array
+                  annotations: {additionalProperties: {maxLength: 4096, type: string}, description: "Annotations of the HTTPRoute.", maxProperties: 32, type: object, x-kubernetes-validations: [{message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}]}
+                  hostnames: {description: "Host names that clients connect to. If empty, those of the Gateway's listener.", items: {maxLength: 253, pattern: "^(\\*\\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$", type: string}, maxItems: 16, type: array}
+                  parentRefs: {description: "Gateways to attach the route to.", items: {description: "A Gateway, or one of its listeners.", properties: {name: {description: "Name of the Gateway.", maxLength: 253, minLength: 1, type: string}, namespace: {description: "Namespace of the Gateway. Defaults to the cluster's.", maxLength: 63, minLength: 1, type: string}, sectionName: {description: "Name of the Gateway's listener. If unset, all listeners that allow the route.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}, maxItems: 8, minItems: 1, type: array}
+                  timeouts: {description: "Timeouts of the route. Needs Gateway API 1.2 or later. If unset, the gateway's defaults apply, which\nmay cut off attachment transfers.", properties: {request: {description: "Time limit for a request and its whole response, such as 90s or 1h30m. 0s disables it.", maxLength: 28, pattern: "^([0-9]{1,5}(h|m|s|ms)){1,4}$", type: string}}, required: [request], type: object}
+                  tlsProxy: {description: "IP addresses or CIDR ranges from which the gateway connects. The route is created only with them,\nbecause they confirm that clients reach the gateway only over TLS. They are added to\n`listeners.trusted_proxies`, so a change triggers a rolling restart.", items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}, maxItems: 16, type: array}
                 required: [parentRefs]
                 type: object
               image: {description: "Node container image. Defaults to the operator's default image at cluster creation; upgrading the\noperator does not change it. Ignored by `tim up`.", maxLength: 512, minLength: 1, type: string}
-              imagePullSecrets:
-                description: "Secrets with credentials for the registries of the pods' images. A change triggers a rolling restart."
-                items:
-                  description: "A Secret with the credentials for an image registry."
-                  properties:
-                    name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                  required: [name]
-                  type: object
-                maxItems: 16
-                type: array
+              imagePullSecrets: {description: "Secrets with credentials for the registries of the pods' images. A change triggers a rolling restart.", items: {description: "A Secret with the credentials for an image registry.", properties: {name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}, maxItems: 16, type: array}
               ingress:
                 description: "Creates an Ingress for the client Service. Ignored by `tim up`."
                 properties:
-                  annotations:
-                    additionalProperties: {maxLength: 4096, type: string}
-                    description: "Annotations of the Ingress, for example for cert-manager or the controller's timeouts."
-                    maxProperties: 32
-                    type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}
+                  annotations: {additionalProperties: {maxLength: 4096, type: string}, description: "Annotations of the Ingress, for example for cert-manager or the controller's timeouts.", maxProperties: 32, type: object, x-kubernetes-validations: [{message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}]}
                   host: {description: "Host name that clients connect to.", maxLength: 253, pattern: "^(\\*\\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$", type: string}
                   ingressClassName: {description: "Name of the IngressClass. If unset, the default class is used.", maxLength: 253, minLength: 1, type: string}
-                  tlsProxy:
-                    description: "IP addresses or CIDR ranges from which the ingress controller connects. Without `tlsSecretName`, they\nconfirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a\nchange triggers a rolling restart."
-                    items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
-                    maxItems: 16
-                    type: array
+                  tlsProxy: {description: "IP addresses or CIDR ranges from which the ingress controller connects. Without `tlsSecretName`, they\nconfirm that clients reach it only over TLS. They are added to `listeners.trusted_proxies`, so a\nchange triggers a rolling restart.", items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}, maxItems: 16, type: array}
                   tlsSecretName: {description: "TLS Secret with which the ingress controller terminates TLS. If unset, the Ingress has no `tls`\nsection, and needs `tlsProxy`.", maxLength: 253, minLength: 1, type: string}
                 required: [host]
                 type: object
               listeners:
-                default:
-                - name: client
-                  port: 5080
-                  service: {type: ClusterIP}
-                  tls: false
-                - name: admin
-                  port: 5082
-                  service: {type: ClusterIP}
-                  tls: false
+                default: [{name: client, port: 5080, service: {type: ClusterIP}, tls: false}, {name: admin, port: 5082, service: {type: ClusterIP}, tls: false}]
                 description: "Client, admin, border and directory listeners. One that is left out has its default port, which no\nother may use."
                 items:
                   description: "A listener on every node."
                   properties:
-                    certificateSecretRef:
-                      description: "TLS Secret with a certificate that clients trust, as created by cert-manager or\n`kubectl create secret tls`. Reloaded without a restart. If the manifests do not define it, `tim up`\nuses the node certificate."
-                      properties:
-                        name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                      required: [name]
-                      type: object
+                    certificateSecretRef: {description: "TLS Secret with a certificate that clients trust, as created by cert-manager or\n`kubectl create secret tls`. Reloaded without a restart. If the manifests do not define it, `tim up`\nuses the node certificate.", properties: {name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                     name: {description: "Purpose of the listener.", enum: [client, admin, border, directory], type: string}
                     port: {description: "TCP port.", maximum: 65535.0, minimum: 1.0, type: integer}
                     service:
                       default: {type: ClusterIP}
                       description: "Service that exposes the listener."
                       properties:
-                        annotations:
-                          additionalProperties: {type: string}
-                          description: "Service annotations, for example to configure a load balancer."
-                          maxProperties: 32
-                          type: object
+                        annotations: {additionalProperties: {type: string}, description: "Service annotations, for example to configure a load balancer.", maxProperties: 32, type: object}
                         externalTrafficPolicy: {description: "Routing of external traffic.", enum: [Cluster, Local], type: string}
                         ipFamilyPolicy: {description: "IP families of a Service.", enum: [SingleStack, PreferDualStack, RequireDualStack], type: string}
-                        labels:
-                          additionalProperties: {maxLength: 63, pattern: "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$", type: string}
-                          description: "Service labels."
-                          maxProperties: 32
-                          type: object
-                          x-kubernetes-validations:
-                          - {message: "TIM-C102 labels: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}
-                          - {message: "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by", rule: "self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))"}
+                        labels: {additionalProperties: {maxLength: 63, pattern: "^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$", type: string}, description: "Service labels.", maxProperties: 32, type: object, x-kubernetes-validations: [{message: "TIM-C102 labels: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))"}, {message: "TIM-C102 labels: the operator sets timcluster.io/* and app.kubernetes.io/name, instance, component and managed-by", rule: "self.all(k, !k.matches('^(timcluster[.]io/.*|app[.]kubernetes[.]io/(name|instance|component|managed-by))$'))"}]}
                         loadBalancerClass: {description: "Load balancer implementation. Kubernetes does not allow changing it while the type is LoadBalancer.", maxLength: 317, minLength: 1, type: string}
-                        loadBalancerSourceRanges:
-                          description: "CIDR ranges from which the load balancer accepts connections. If empty, all."
-                          items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+/[0-9]{1,3}$", type: string}
-                          maxItems: 64
-                          type: array
+                        loadBalancerSourceRanges: {description: "CIDR ranges from which the load balancer accepts connections. If empty, all.", items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+/[0-9]{1,3}$", type: string}, maxItems: 64, type: array}
                         nodePort: {description: "Port on every Kubernetes node. If unset, Kubernetes allocates one.", maximum: 65535.0, minimum: 1.0, type: integer}
-                        tlsProxy:
-                          description: "IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or\nLoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,\nso a change triggers a rolling restart. They need `listeners.forwarded_header` in `config.inline`."
-                          items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}
-                          maxItems: 16
-                          type: array
+                        tlsProxy: {description: "IP addresses or CIDR ranges of the proxy or load balancer that terminates TLS. A NodePort or\nLoadBalancer needs them unless its listener has `tls`. They are added to `listeners.trusted_proxies`,\nso a change triggers a rolling restart. They need `listeners.forwarded_header` in `config.inline`.", items: {maxLength: 64, pattern: "^[0-9a-fA-F.:]+(/[0-9]{1,3})?$", type: string}, maxItems: 16, type: array}
                         type: {default: ClusterIP, description: "Type of the Service.", enum: [ClusterIP, NodePort, LoadBalancer], type: string}
                       type: object
-                      x-kubernetes-validations:
-                      - {message: "TIM-C102 service: externalTrafficPolicy and nodePort require type NodePort or LoadBalancer", rule: "self.type != 'ClusterIP' || !has(self.externalTrafficPolicy) && !has(self.nodePort)"}
-                      - {message: "TIM-C102 service: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer", rule: "self.type == 'LoadBalancer' || !has(self.loadBalancerClass) && !has(self.loadBalancerSourceRanges)"}
+                      x-kubernetes-validations: [{message: "TIM-C102 service: externalTrafficPolicy and nodePort require type NodePort or LoadBalancer", rule: "self.type != 'ClusterIP' || !has(self.externalTrafficPolicy) && !has(self.nodePort)"}, {message: "TIM-C102 service: loadBalancerClass and loadBalancerSourceRanges require type LoadBalancer", rule: "self.type == 'LoadBalancer' || !has(self.loadBalancerClass) && !has(self.loadBalancerSourceRanges)"}]
                     tls: {default: false, description: "Enables TLS. Uses the certificate from `certificateSecretRef` if set, otherwise the node certificate,\nwhich browsers do not trust.", type: boolean}
                   required: [name, port]
                   type: object
@@ -424,124 +189,38 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys: [name]
                 x-kubernetes-list-type: map
-                x-kubernetes-validations:
-                - {message: "TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port", rule: "self.all(l, l.port != 5083)"}
-                - {message: "TIM-C102 listeners: two listeners cannot share a port", rule: "self.all(l, self.exists_one(other, other.port == l.port))"}
-                - {message: "TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef", rule: "self.all(l, l.name != 'border' && l.name != 'directory' || !l.tls)"}
-                - {message: "TIM-C102 listeners: no proxy can terminate the TLS of border and directory; remove service.tlsProxy", rule: "self.all(l, l.name != 'border' && l.name != 'directory' || !has(l.service) || !has(l.service.tlsProxy) || size(l.service.tlsProxy) == 0)"}
-                - {message: "TIM-C102 listeners: certificateSecretRef requires tls: true", rule: "self.all(l, !has(l.certificateSecretRef) || l.tls)"}
+                x-kubernetes-validations: [{message: "TIM-C102 listeners: port 5083 is reserved for peer traffic; choose another port", rule: "self.all(l, l.port != 5083)"}, {message: "TIM-C102 listeners: two listeners cannot share a port", rule: "self.all(l, self.exists_one(other, other.port == l.port))"}, {message: "TIM-C102 listeners: border and directory always use their own mutual TLS; remove tls and certificateSecretRef", rule: "self.all(l, l.name != 'border' && l.name != 'directory' || !l.tls)"}, {message: "TIM-C102 listeners: no proxy can terminate the TLS of border and directory; remove service.tlsProxy", rule: "self.all(l, l.name != 'border' && l.name != 'directory' || !has(l.service) || !has(l.service.tlsProxy) || size(l.service.tlsProxy) == 0)"}, {message: "TIM-C102 listeners: certificateSecretRef requires tls: true", rule: "self.all(l, !has(l.certificateSecretRef) || l.tls)"}]
               managedDatabases:
                 description: "Databases that the operator creates and retires, in addition to `databases`. Implies Balanced mode."
                 properties:
-                  capacity: {description: "The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is\ntwice as large, plus 256Mi.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
+                  capacity: {description: "The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is\ntwice as large, plus 256Mi, and the default follows from the volume.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
                   count: {description: "Number of databases. Lowering it empties and retires the newest ones.", maximum: 64.0, minimum: 0.0, type: integer}
-                  dsnSecret:
-                    description: "The Secret in which the template's controller publishes each DSN."
-                    properties:
-                      key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
-                      suffix: {description: "The Secret's name is the object's name with this suffix.", maxLength: 63, pattern: "^([-.a-z0-9]*[a-z0-9])?$", type: string}
-                    type: object
+                  dsnSecret: {description: "The Secret in which the template's controller publishes each DSN.", properties: {key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, suffix: {description: "The Secret's name is the object's name with this suffix.", maxLength: 63, pattern: "^([-.a-z0-9]*[a-z0-9])?$", type: string}}, type: object}
                   maxCount: {description: "Adds databases up to this number as the others near their `capacity`.", maximum: 64.0, minimum: 1.0, type: integer}
-                  template:
-                    description: "The object to create for each database, such as a CloudNativePG Cluster. The chart value\n`managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for\nevaluation only. `tim up` always uses SQLite files."
-                    properties:
-                      apiVersion: {description: "API group and version, such as postgresql.cnpg.io/v1.", maxLength: 320, pattern: "^[-.a-z0-9]+/[a-z0-9]+$", type: string}
-                      kind: {description: "Kind. Changing it moves the data to new databases, and retires the old ones.", maxLength: 63, pattern: "^[A-Z][A-Za-z0-9]*$", type: string}
-                    required: [apiVersion, kind]
-                    type: object
-                    x-kubernetes-preserve-unknown-fields: true
+                  template: {description: "The object to create for each database, such as a CloudNativePG Cluster. The chart value\n`managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for\nevaluation only. `tim up` always uses SQLite files.", properties: {apiVersion: {description: "API group and version, such as postgresql.cnpg.io/v1.", maxLength: 320, pattern: "^[-.a-z0-9]+/[a-z0-9]+$", type: string}, kind: {description: "Kind. Changing it moves the data to new databases, and retires the old ones.", maxLength: 63, pattern: "^[A-Z][A-Za-z0-9]*$", type: string}}, required: [apiVersion, kind], type: object, x-kubernetes-preserve-unknown-fields: true}
                   whenRetired: {default: Retain, description: "With Delete, a retired database is deleted after 24 hours, and after a backup if `spec.backup` is set.", enum: [Retain, Delete], type: string}
                 required: [count]
                 type: object
-                x-kubernetes-validations:
-                - {message: "TIM-C102 managedDatabases.maxCount must be at least count", rule: "!has(self.maxCount) || self.maxCount >= self.count"}
-                - {message: "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added", rule: "!has(self.maxCount) || has(self.capacity)"}
-                - {message: "TIM-C102 managedDatabases.dsnSecret has no effect without template", rule: "!has(self.dsnSecret) || has(self.template)"}
+                x-kubernetes-validations: [{message: "TIM-C102 managedDatabases.maxCount must be at least count", rule: "!has(self.maxCount) || self.maxCount >= self.count"}, {message: "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added", rule: "!has(self.maxCount) || has(self.capacity)"}, {message: "TIM-C102 managedDatabases.dsnSecret has no effect without template", rule: "!has(self.dsnSecret) || has(self.template)"}]
               networkPolicy:
                 default: {enabled: false}
                 description: "A NetworkPolicy for the nodes."
                 properties:
                   adminFrom:
                     description: "Sources allowed to connect to the admin port, in addition to all pods. Requires `enabled`.\n`kubectl tim status` connects from the API server, which usually needs an `ipBlock`."
-                    items:
-                      description: "A traffic source: pods, namespaces or an IP range."
-                      properties:
-                        ipBlock:
-                          description: "Selects an IP range. Cannot be combined with selectors."
-                          properties:
-                            cidr: {description: "IP range in CIDR notation, such as 10.0.0.0/8.", maxLength: 64, minLength: 1, type: string}
-                            except:
-                              description: "Subranges to exclude."
-                              items: {maxLength: 64, type: string}
-                              maxItems: 32
-                              type: array
-                          required: [cidr]
-                          type: object
-                        namespaceSelector:
-                          description: "Selects namespaces by label."
-                          properties:
-                            matchLabels:
-                              additionalProperties: {type: string}
-                              description: "Required labels and their values."
-                              maxProperties: 16
-                              type: object
-                          type: object
-                        podSelector:
-                          description: "Selects pods in the cluster's namespace, or in the namespaces that match `namespaceSelector`."
-                          properties:
-                            matchLabels:
-                              additionalProperties: {type: string}
-                              description: "Required labels and their values."
-                              maxProperties: 16
-                              type: object
-                          type: object
-                      type: object
+                    items: {description: "A traffic source: pods, namespaces or an IP range.", properties: {ipBlock: {description: "Selects an IP range. Cannot be combined with selectors.", properties: {cidr: {description: "IP range in CIDR notation, such as 10.0.0.0/8.", maxLength: 64, minLength: 1, type: string}, except: {description: "Subranges to exclude.", items: {maxLength: 64, type: string}, maxItems: 32, type: array}}, required: [cidr], type: object}, namespaceSelector: {description: "Selects namespaces by label.", properties: {matchLabels: {additionalProperties: {type: string}, description: "Required labels and their values.", maxProperties: 16, type: object}}, type: object}, podSelector: {description: "Selects pods in the cluster's namespace, or in the namespaces that match `namespaceSelector`.", properties: {matchLabels: {additionalProperties: {type: string}, description: "Required labels and their values.", maxProperties: 16, type: object}}, type: object}}, type: object}
                     maxItems: 32
                     type: array
                     x-kubernetes-list-type: atomic
                   clientFrom:
                     description: "Sources allowed to connect to the client port. Requires `enabled`. If empty, all sources are allowed."
-                    items:
-                      description: "A traffic source: pods, namespaces or an IP range."
-                      properties:
-                        ipBlock:
-                          description: "Selects an IP range. Cannot be combined with selectors."
-                          properties:
-                            cidr: {description: "IP range in CIDR notation, such as 10.0.0.0/8.", maxLength: 64, minLength: 1, type: string}
-                            except:
-                              description: "Subranges to exclude."
-                              items: {maxLength: 64, type: string}
-                              maxItems: 32
-                              type: array
-                          required: [cidr]
-                          type: object
-                        namespaceSelector:
-                          description: "Selects namespaces by label."
-                          properties:
-                            matchLabels:
-                              additionalProperties: {type: string}
-                              description: "Required labels and their values."
-                              maxProperties: 16
-                              type: object
-                          type: object
-                        podSelector:
-                          description: "Selects pods in the cluster's namespace, or in the namespaces that match `namespaceSelector`."
-                          properties:
-                            matchLabels:
-                              additionalProperties: {type: string}
-                              description: "Required labels and their values."
-                              maxProperties: 16
-                              type: object
-                          type: object
-                      type: object
+                    items: {description: "A traffic source: pods, namespaces or an IP range.", properties: {ipBlock: {description: "Selects an IP range. Cannot be combined with selectors.", properties: {cidr: {description: "IP range in CIDR notation, such as 10.0.0.0/8.", maxLength: 64, minLength: 1, type: string}, except: {description: "Subranges to exclude.", items: {maxLength: 64, type: string}, maxItems: 32, type: array}}, required: [cidr], type: object}, namespaceSelector: {description: "Selects namespaces by label.", properties: {matchLabels: {additionalProperties: {type: string}, description: "Required labels and their values.", maxProperties: 16, type: object}}, type: object}, podSelector: {description: "Selects pods in the cluster's namespace, or in the namespaces that match `namespaceSelector`.", properties: {matchLabels: {additionalProperties: {type: string}, description: "Required labels and their values.", maxProperties: 16, type: object}}, type: object}}, type: object}
                     maxItems: 32
                     type: array
                     x-kubernetes-list-type: atomic
                   enabled: {default: false, description: "Creates the NetworkPolicy.", type: boolean}
                 type: object
-                x-kubernetes-validations:
-                - {message: "TIM-C102 networkPolicy: clientFrom has no effect without enabled: true", rule: "self.enabled || !has(self.clientFrom) || size(self.clientFrom) == 0"}
-                - {message: "TIM-C102 networkPolicy: adminFrom has no effect without enabled: true", rule: "self.enabled || !has(self.adminFrom) || size(self.adminFrom) == 0"}
+                x-kubernetes-validations: [{message: "TIM-C102 networkPolicy: clientFrom has no effect without enabled: true", rule: "self.enabled || !has(self.clientFrom) || size(self.clientFrom) == 0"}, {message: "TIM-C102 networkPolicy: adminFrom has no effect without enabled: true", rule: "self.enabled || !has(self.adminFrom) || size(self.adminFrom) == 0"}]
               partitioning:
                 description: "Assignment of slots to databases."
                 properties:
@@ -549,56 +228,18 @@ spec:
                     description: "When the plans of Balanced mode run. By default, they run at once."
                     properties:
                       approval: {default: Automatic, description: "With Manual, a plan waits until `approvedPlan` names it.", enum: [Automatic, Manual], type: string}
-                      approvedPlan: {description: "The `status.balance.plan.id` of the plan that may run. It approves no other plan, and only Manual\napproval needs it.", maxLength: 13, pattern: "^plan-[0-9a-f]{8}$", type: string}
-                      maintenanceWindows:
-                        description: "Periods in which a step may begin and cut over. If empty, at any time."
-                        items:
-                          description: "A recurring period, in UTC."
-                          properties:
-                            days:
-                              description: "Days on which the window opens, in UTC. If empty, every day."
-                              items: {description: "A day of the week.", enum: [Monday, Tuesday, Wednesday, Thursday, Friday, Saturday, Sunday], type: string}
-                              maxItems: 7
-                              type: array
-                            durationMinutes: {description: "Length of the window, in minutes.", maximum: 10080.0, minimum: 1.0, type: integer}
-                            start: {description: "Opening time in UTC, as HH:MM.", maxLength: 5, pattern: "^([01][0-9]|2[0-3]):[0-5][0-9]$", type: string}
-                          required: [durationMinutes, start]
-                          type: object
-                        maxItems: 16
-                        type: array
+                      approvedPlan: {description: "The `status.balance.plan.id` of the plan that may run. Only Manual approval needs it, and the first\nplan of Declarative mode (`status.layoutPlan.awaitsApproval`).", maxLength: 13, pattern: "^plan-[0-9a-f]{8}$", type: string}
+                      maintenanceWindows: {description: "Periods in which a step may begin and cut over. If empty, at any time.", items: {description: "A recurring period, in UTC.", properties: {days: {description: "Days on which the window opens, in UTC. If empty, every day.", items: {description: "A day of the week.", enum: [Monday, Tuesday, Wednesday, Thursday, Friday, Saturday, Sunday], type: string}, maxItems: 7, type: array}, durationMinutes: {description: "Length of the window, in minutes.", maximum: 10080.0, minimum: 1.0, type: integer}, start: {description: "Opening time in UTC, as HH:MM.", maxLength: 5, pattern: "^([01][0-9]|2[0-3]):[0-5][0-9]$", type: string}}, required: [durationMinutes, start], type: object}, maxItems: 16, type: array}
                       pauseOutsideWindows: {description: "Also suspends a step's copy, verification and cleanup outside the windows. Recent changes are still\ncopied.", type: boolean}
                       spareThresholdPercent: {description: "A spare comes into use when a database's data would exceed this percentage of its `capacity` without\nit. Defaults to 80.", maximum: 100.0, minimum: 1.0, type: integer}
                     type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows", rule: "!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows || has(self.maintenanceWindows) && size(self.maintenanceWindows) > 0"}
+                    x-kubernetes-validations: [{message: "TIM-C102 partitioning.balance.pauseOutsideWindows has no effect without maintenanceWindows", rule: "!has(self.pauseOutsideWindows) || !self.pauseOutsideWindows || has(self.maintenanceWindows) && size(self.maintenanceWindows) > 0"}]
                   concurrentMoves: {description: "How many TimRepartitions may run at once, in every mode. Defaults to 1. Those that share a database\nnever do. Above 1, an open rollback window does not count.", maximum: 32.0, minimum: 1.0, type: integer}
-                  defaults:
-                    description: "Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode."
-                    properties:
-                      cutover: {default: Automatic, description: "With Manual, each step that moves data waits for approval before its cutover.", enum: [Automatic, Manual], type: string}
-                      rollbackWindowSeconds: {default: 0, description: "Seconds after each cutover during which the step can be rolled back. A step that it holds up waits\nfor the window, in Balanced mode for at most 300 seconds.", maximum: 604800.0, minimum: 0.0, type: integer}
-                      rowsPerSecond: {default: 0, description: "Maximum rows copied per second; 0 is unlimited.", maximum: 1000000000.0, minimum: 0.0, type: integer}
-                    type: object
-                  layout:
-                    description: "Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly\namong the databases at cluster creation."
-                    items:
-                      description: "A range of slots, by its lower bound, and the database that holds it."
-                      properties:
-                        database: {description: "Name of a database in `spec.databases`.", maxLength: 40, minLength: 1, type: string}
-                        from: {description: "First slot of the range.", maximum: 1048575.0, minimum: 0.0, type: integer}
-                      required: [database, from]
-                      type: object
-                    maxItems: 256
-                    type: array
-                    x-kubernetes-list-map-keys: [from]
-                    x-kubernetes-list-type: map
-                    x-kubernetes-validations:
-                    - {message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database", rule: "size(self) == 0 || self.exists_one(r, r.from == 0)"}
+                  defaults: {description: "Settings of the TimRepartitions that the operator creates in Declarative and Balanced mode.", properties: {cutover: {default: Automatic, description: "With Manual, each step that moves data waits for approval before its cutover.", enum: [Automatic, Manual], type: string}, rollbackWindowSeconds: {default: 0, description: "Seconds after each cutover during which the step can be rolled back. A step that it holds up waits\nfor the window, in Balanced mode for at most 300 seconds.", maximum: 604800.0, minimum: 0.0, type: integer}, rowsPerSecond: {default: 0, description: "Maximum rows copied per second; 0 is unlimited.", maximum: 1000000000.0, minimum: 0.0, type: integer}}, type: object}
+                  layout: {description: "Desired partition map. Each range ends where the next one starts. If omitted, slots are divided evenly\namong the databases at cluster creation.", items: {description: "A range of slots, by its lower bound, and the database that holds it.", properties: {database: {description: "Name of a database in `spec.databases`.", maxLength: 40, minLength: 1, type: string}, from: {description: "First slot of the range.", maximum: 1048575.0, minimum: 0.0, type: integer}}, required: [database, from], type: object}, maxItems: 256, type: array, x-kubernetes-list-map-keys: [from], x-kubernetes-list-type: map, x-kubernetes-validations: [{message: "TIM-C108 partitioning.layout: exactly one range must begin at slot 0, so that every slot has a database", rule: "size(self) == 0 || self.exists_one(r, r.from == 0)"}]}
                   mode: {description: "With Manual (the default), `layout` applies only at cluster creation, and later edits only set the\nLayoutDiffers condition. With Declarative, the operator moves data until the partition map matches\n`layout`. With Balanced, it derives the layout from the databases' weights and measured data.", enum: [Manual, Declarative, Balanced], type: string}
                 type: object
-                x-kubernetes-validations:
-                - {message: "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map", rule: "!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0"}
-                - {message: "TIM-C102 partitioning.layout has no effect with mode: Balanced. try: remove it, which moves no data", rule: "!has(self.mode) || self.mode != 'Balanced' || !has(self.layout) || size(self.layout) == 0"}
+                x-kubernetes-validations: [{message: "TIM-C108 partitioning.mode: Declarative requires a layout. try: copy the ranges from status.partitions.map", rule: "!has(self.mode) || self.mode != 'Declarative' || has(self.layout) && size(self.layout) > 0"}, {message: "TIM-C102 partitioning.layout has no effect with mode: Balanced. try: remove it, which moves no data", rule: "!has(self.mode) || self.mode != 'Balanced' || !has(self.layout) || size(self.layout) == 0"}]
               pod:
                 default: {terminationGracePeriodSeconds: 360}
                 description: "Pod settings."
@@ -607,60 +248,20 @@ spec:
                   platformAssignsIds: {description: "Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.", type: boolean}
                   resources:
                     description: "Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless\nthat resource is set here."
-                    properties:
-                      limits:
-                        additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}
-                        description: "Resource limits."
-                        maxProperties: 8
-                        type: object
-                        x-kubernetes-validations:
-                        - {message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME", rule: "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}
-                      requests:
-                        additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}
-                        description: "Resource requests."
-                        maxProperties: 8
-                        type: object
-                        x-kubernetes-validations:
-                        - {message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME", rule: "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}
+                    properties: {limits: {additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}, description: "Resource limits.", maxProperties: 8, type: object, x-kubernetes-validations: [{message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME", rule: "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}]}, requests: {additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}, description: "Resource requests.", maxProperties: 8, type: object, x-kubernetes-validations: [{message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME", rule: "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}]}}
                     type: object
                     x-kubernetes-validations:
                     - {message: "TIM-C102 pod.resources: requests.cpu must not exceed limits.cpu", rule: "!has(self.requests) || !has(self.limits) || !('cpu' in self.requests) || !('cpu' in self.limits) || (string(self.requests['cpu']) == self.requests['cpu'] ? quantity(self.requests['cpu']) : quantity('0').add(self.requests['cpu'])).compareTo((string(self.limits['cpu']) == self.limits['cpu'] ? quantity(self.limits['cpu']) : quantity('0').add(self.limits['cpu']))) <= 0"}
                     - {message: "TIM-C102 pod.resources: requests.memory must not exceed limits.memory", rule: "!has(self.requests) || !has(self.limits) || !('memory' in self.requests) || !('memory' in self.limits) || (string(self.requests['memory']) == self.requests['memory'] ? quantity(self.requests['memory']) : quantity('0').add(self.requests['memory'])).compareTo((string(self.limits['memory']) == self.limits['memory'] ? quantity(self.limits['memory']) : quantity('0').add(self.limits['memory']))) <= 0"}
                     - {message: "TIM-C102 pod.resources: requests.ephemeral-storage must not exceed limits.ephemeral-storage", rule: "!has(self.requests) || !has(self.limits) || !('ephemeral-storage' in self.requests) || !('ephemeral-storage' in self.limits) || (string(self.requests['ephemeral-storage']) == self.requests['ephemeral-storage'] ? quantity(self.requests['ephemeral-storage']) : quantity('0').add(self.requests['ephemeral-storage'])).compareTo((string(self.limits['ephemeral-storage']) == self.limits['ephemeral-storage'] ? quantity(self.limits['ephemeral-storage']) : quantity('0').add(self.limits['ephemeral-storage']))) <= 0"}
-                  serviceAccountAnnotations:
-                    additionalProperties: {maxLength: 4096, type: string}
-                    description: "Annotations of the nodes' ServiceAccount, for example a cloud role for workload identity."
-                    maxProperties: 32
-                    type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}
+                  serviceAccountAnnotations: {additionalProperties: {maxLength: 4096, type: string}, description: "Annotations of the nodes' ServiceAccount, for example a cloud role for workload identity.", maxProperties: 32, type: object, x-kubernetes-validations: [{message: "TIM-C102 annotations: a key must be a name of at most 63 letters, digits, '-', '_' or '.', with an optional DNS prefix other than timcluster.io", rule: "self.all(k, k.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$') && !k.startsWith('timcluster.io/'))"}]}
                   terminationGracePeriodSeconds: {default: 360, description: "Seconds that Kubernetes gives a node to drain and stop.", format: int64, maximum: 86400.0, minimum: 1.0, type: integer}
                 type: object
-              presence:
-                description: "The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling\nrestart."
-                properties:
-                  redis:
-                    description: "Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a\nRedis Cluster."
-                    properties:
-                      urlSecretRef:
-                        description: "Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for\nTLS. Nodes reload its content without a restart."
-                        properties:
-                          key: {default: url, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
-                          name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                        required: [name]
-                        type: object
-                    required: [urlSecretRef]
-                    type: object
-                type: object
-              rebalance:
-                description: "Spreads sessions over the nodes after scaling or a restart. Off by default."
-                properties:
-                  enabled: {default: false, description: "Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the\nmean.", type: boolean}
-                  percentPerMinute: {description: "Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults\nto 30.", format: int64, maximum: 100.0, minimum: 5.0, type: integer}
-                type: object
+              presence: {description: "The store for online sessions. By default, the nodes keep them in memory. A change triggers a rolling\nrestart.", properties: {redis: {description: "Keeps sessions in Redis or Valkey, which can be one server, a primary that sentinels monitor, or a\nRedis Cluster.", properties: {urlSecretRef: {description: "Secret that contains the `redis://`, `redis+sentinel://` or `redis+cluster://` URL, with `rediss` for\nTLS. Nodes reload its content without a restart.", properties: {key: {default: url, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}}, required: [urlSecretRef], type: object}}, type: object}
+              rebalance: {description: "Spreads sessions over the nodes after scaling or a restart. On by default.", properties: {enabled: {default: true, description: "Makes clients of the fullest nodes reconnect whenever a node's sessions are more than 20% from the\nmean.", type: boolean}, percentPerMinute: {description: "Largest share of the cluster's sessions that is closed per minute, also by `tim rebalance`. Defaults\nto 30.", format: int64, maximum: 100.0, minimum: 5.0, type: integer}}, type: object}
               replicas: {default: 1, description: "Desired number of nodes. 0 stops all nodes and keeps the data. `kubectl scale` and an HPA write this\nfield.", format: int32, maximum: 1000.0, type: integer}
               restore:
-                description: "Fills the empty databases of a new cluster from a backup before any node starts. The storage key must\nbe provided. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`."
+                description: "Restores a backup before any node starts, into new managed databases or empty `databases`. The storage\nkey must exist. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`."
                 properties:
                   backupName: {description: "Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup.", maxLength: 253, pattern: "^[-A-Za-z0-9_][-A-Za-z0-9_.]*$", type: string}
                   s3:
@@ -669,90 +270,37 @@ spec:
                       bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
                       credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
-                      credentialsSecretRef:
-                        description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart."
-                        properties:
-                          accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}
-                          name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                          secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}
-                        required: [name]
-                        type: object
+                      credentialsSecretRef: {description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart.", properties: {accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}, secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                       endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
                       prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
                       region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
                       virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
                     required: [bucket]
                     type: object
-                    x-kubernetes-validations:
-                    - {message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}
+                    x-kubernetes-validations: [{message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}]
                   skipDamaged: {description: "The damaged parts of a backup that a restore may leave out.", enum: [Attachments, All], type: string}
                 required: [backupName, s3]
                 type: object
               rollout:
                 description: "The pace of rolling updates. By default, each node follows as soon as the previous one is ready."
                 properties:
-                  canary:
-                    description: "Observes the first updated node before the update continues."
-                    properties:
-                      maxErrorPercent: {default: 1, description: "Highest share of server errors during the soak time. It applies to the cluster's messages, and\nseparately to the canary's own messages, logins and other requests.", maximum: 100.0, minimum: 0.0, type: integer}
-                      minMessages: {description: "Extends the soak time until the canary has stored this many messages of its own clients. If unset, a\ncanary without traffic passes, and the CanaryUntested condition reports it.", maximum: 1000000000.0, minimum: 1.0, type: integer}
-                      soakSeconds: {default: 300, description: "Seconds for which the node must stay ready.", maximum: 604800.0, minimum: 1.0, type: integer}
-                    type: object
+                  canary: {description: "Observes the first updated node before the update continues.", properties: {maxErrorPercent: {default: 1, description: "Highest share of server errors during the soak time. It applies to the cluster's messages, and\nseparately to the canary's own messages, logins and other requests.", maximum: 100.0, minimum: 0.0, type: integer}, minMessages: {description: "Extends the soak time until the canary has stored this many messages of its own clients. If unset, a\ncanary without traffic passes, and the CanaryUntested condition reports it.", maximum: 1000000000.0, minimum: 1.0, type: integer}, soakSeconds: {default: 300, description: "Seconds for which the node must stay ready.", maximum: 604800.0, minimum: 1.0, type: integer}}, type: object}
                   copySecrets: {description: "Whether the Secret `NAME-last-working` keeps copies of the storage key and outbound credentials, for\npods that start while one is wrong. Defaults to true; false deletes the copies.", type: boolean}
-                  maintenanceWindows:
-                    description: "Periods in which a drain for an update may begin. If empty, at any time."
-                    items:
-                      description: "A recurring period, in UTC."
-                      properties:
-                        days:
-                          description: "Days on which the window opens, in UTC. If empty, every day."
-                          items: {description: "A day of the week.", enum: [Monday, Tuesday, Wednesday, Thursday, Friday, Saturday, Sunday], type: string}
-                          maxItems: 7
-                          type: array
-                        durationMinutes: {description: "Length of the window, in minutes.", maximum: 10080.0, minimum: 1.0, type: integer}
-                        start: {description: "Opening time in UTC, as HH:MM.", maxLength: 5, pattern: "^([01][0-9]|2[0-3]):[0-5][0-9]$", type: string}
-                      required: [durationMinutes, start]
-                      type: object
-                    maxItems: 16
-                    type: array
+                  maintenanceWindows: {description: "Periods in which a drain for an update may begin. If empty, at any time.", items: {description: "A recurring period, in UTC.", properties: {days: {description: "Days on which the window opens, in UTC. If empty, every day.", items: {description: "A day of the week.", enum: [Monday, Tuesday, Wednesday, Thursday, Friday, Saturday, Sunday], type: string}, maxItems: 7, type: array}, durationMinutes: {description: "Length of the window, in minutes.", maximum: 10080.0, minimum: 1.0, type: integer}, start: {description: "Opening time in UTC, as HH:MM.", maxLength: 5, pattern: "^([01][0-9]|2[0-3]):[0-5][0-9]$", type: string}}, required: [durationMinutes, start], type: object}, maxItems: 16, type: array}
                   pauseSeconds: {description: "Seconds between an updated node becoming ready and the drain of the next.", maximum: 86400.0, minimum: 0.0, type: integer}
                 type: object
               storage:
-                default:
-                  retain: {whenDeleted: Retain, whenScaled: Retain}
-                  size: "1Gi"
+                default: {retain: {whenDeleted: Retain, whenScaled: Retain}, size: "1Gi"}
                 description: "Per-node volume. Holds the control group (Raft) state and, if no databases are declared, the SQLite\nfiles."
                 properties:
-                  retain:
-                    default: {whenDeleted: Retain, whenScaled: Retain}
-                    description: "Retention policy for unused volumes."
-                    properties:
-                      whenDeleted: {default: Retain, description: "Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if\n`databases` is empty, because declared databases outlive the cluster and are unreadable without the\nkey.", enum: [Retain, Delete], type: string}
-                      whenScaled: {default: Retain, description: "Policy when `replicas` is reduced.", enum: [Retain, Delete], type: string}
-                    type: object
+                  retain: {default: {whenDeleted: Retain, whenScaled: Retain}, description: "Retention policy for unused volumes.", properties: {whenDeleted: {default: Retain, description: "Policy when the TimCluster is deleted. The storage key Secret is deleted with the volumes only if\n`databases` is empty, because declared databases outlive the cluster and are unreadable without the\nkey.", enum: [Retain, Delete], type: string}, whenScaled: {default: Retain, description: "Policy when `replicas` is reduced.", enum: [Retain, Delete], type: string}}, type: object}
                   size: {default: "1Gi", description: "Volume size. Can be increased if the StorageClass allows expansion. Cannot be decreased, except back\nto `status.storageSize` after a failed expansion.", maxLength: 16, pattern: "^[1-9][0-9]{0,9}(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$", type: string}
                   storageClassName: {description: "StorageClass of new volumes. If unset, the default class is used. `kubectl tim replace` moves a node\nto it.", maxLength: 253, type: string}
                 type: object
-                x-kubernetes-validations:
-                - {message: "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class", rule: "has(self.storageClassName) || !has(oldSelf.storageClassName)"}
-              storageKeySecretRef:
-                description: "Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset,\nthe operator generates the Secret NAME-storage. A change triggers a rolling restart and must not\nchange the key."
-                properties:
-                  key: {default: storage.key, description: "Key in the Secret. Its value has one line per generation, each with 32 bytes in base64.", maxLength: 253, minLength: 1, type: string}
-                  name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                required: [name]
-                type: object
-              telemetry:
-                description: "Export of traces, metrics and logs."
-                properties:
-                  otlpEndpoint: {description: "OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without\nthem, export is disabled.", maxLength: 512, pattern: "^(https?://.+)?$", type: string}
-                type: object
-              tls:
-                default: {mode: SelfManaged}
-                description: "Node certificate management."
-                properties:
-                  mode: {default: SelfManaged, description: "With SelfManaged, the operator maintains a CA for the cluster and issues and renews node certificates.", enum: [SelfManaged], type: string}
-                type: object
+                x-kubernetes-validations: [{message: "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class", rule: "has(self.storageClassName) || !has(oldSelf.storageClassName)"}]
+              storageKeySecretRef: {description: "Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset,\nthe operator generates the Secret NAME-storage. A change triggers a rolling restart and must not\nchange the key.", properties: {key: {default: storage.key, description: "Key in the Secret. Its value has one line per generation, each with 32 bytes in base64.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
+              telemetry: {description: "Export of traces, metrics and logs.", properties: {otlpEndpoint: {description: "OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without\nthem, export is disabled.", maxLength: 512, pattern: "^(https?://.+)?$", type: string}}, type: object}
+              tls: {default: {mode: SelfManaged}, description: "Node certificate management.", properties: {mode: {default: SelfManaged, description: "With SelfManaged, the operator maintains a CA for the cluster and issues and renews node certificates.", enum: [SelfManaged], type: string}}, type: object}
             type: object
             x-kubernetes-validations:
             - {messageExpression: "'TIM-C102 replicas must be 0 or more (is %d)'.format([self.replicas])", rule: "self.replicas >= 0"}
@@ -765,7 +313,7 @@ spec:
             - {message: "TIM-C102 managedDatabases implies Balanced mode. try: remove partitioning.mode and partitioning.layout", rule: "!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode) || self.partitioning.mode == 'Balanced') && (!has(self.partitioning.layout) || size(self.partitioning.layout) == 0)"}
             - {message: "TIM-C102 managedDatabases: a cluster has at most 64 databases, including those in databases", rule: "!has(self.managedDatabases) || (has(self.managedDatabases.maxCount) ? self.managedDatabases.maxCount : self.managedDatabases.count) + (has(self.databases) ? size(self.databases) : 0) <= 64"}
             - {message: "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced", rule: "!has(self.partitioning) || !has(self.partitioning.defaults) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode != 'Manual'"}
-            - {message: "TIM-C102 partitioning.balance has no effect without mode: Balanced", rule: "!has(self.partitioning) || !has(self.partitioning.balance) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'"}
+            - {message: "TIM-C102 partitioning.balance has no effect without mode: Balanced", rule: "!has(self.partitioning) || !has(self.partitioning.balance) || has(self.managedDatabases) || has(self.partitioning.mode) && (self.partitioning.mode == 'Balanced' || self.partitioning.mode == 'Declarative' && has(self.partitioning.balance.approvedPlan) && self.partitioning.balance.approval != 'Manual' && !has(self.partitioning.balance.maintenanceWindows) && !has(self.partitioning.balance.spareThresholdPercent))"}
             - {message: "TIM-C102 listeners: border has no effect without dataCenter or federation", rule: "has(self.dataCenter) || has(self.federation) || self.listeners.all(l, l.name != 'border')"}
             - {message: "TIM-C102 listeners: directory has no effect without federation", rule: "has(self.federation) || self.listeners.all(l, l.name != 'directory')"}
             - {message: "TIM-C102 listeners: port 5080 is the default of the client listener. try: another port, or list client with a port of its own", rule: "self.listeners.exists(l, l.name == 'client') || self.listeners.all(l, l.port != 5080)"}
@@ -779,34 +327,11 @@ spec:
             description: "Observed state of the cluster."
             properties:
               availableReplicas: {default: 0, description: "Number of ready nodes that are not draining.", format: int32, type: integer}
-              backup:
-                description: "The latest completed backup, and the schedule."
-                properties:
-                  dueSince: {description: "Time since which a scheduled backup has been due and no whole one has completed.", format: date-time, type: string}
-                  lastScheduleTime: {description: "Latest scheduled time for which a TimBackup was created.", format: date-time, type: string}
-                  lastSuccessfulBackup: {description: "Name in the bucket of the newest completed backup that lacks no data.", maxLength: 253, type: string}
-                  lastSuccessfulTime: {description: "The point in time that this backup contains.", format: date-time, type: string}
-                  lastVerifiedTime: {description: "Time at which a verification last found a backup intact.", format: date-time, type: string}
-                  nextScheduleTime: {description: "Next scheduled time.", format: date-time, type: string}
-                type: object
+              backup: {description: "The latest completed backup, and the schedule.", properties: {dueSince: {description: "Time since which a scheduled backup has been due and no whole one has completed.", format: date-time, type: string}, lastScheduleTime: {description: "Latest scheduled time for which a TimBackup was created.", format: date-time, type: string}, lastSuccessfulBackup: {description: "Name in the bucket of the newest completed backup that lacks no data.", maxLength: 253, type: string}, lastSuccessfulTime: {description: "The point in time that this backup contains.", format: date-time, type: string}, lastVerifiedTime: {description: "Time at which a verification last found a backup intact.", format: date-time, type: string}, nextScheduleTime: {description: "Next scheduled time.", format: date-time, type: string}}, type: object}
               balance:
                 description: "The databases' shares, and the plan that corrects them. Set only in Balanced mode."
                 properties:
-                  databases:
-                    description: "Estimates for each database. They are refreshed when one has changed by 5 %."
-                    items:
-                      description: "Estimates for one database. Its load is its bytes plus four weeks of its writes."
-                      properties:
-                        bytes: {description: "Size of its live rows and their index entries.", minimum: 0.0, type: integer}
-                        daysUntilFull: {description: "Days until `bytes` reaches its `capacity`, at most 3650. Unset without a capacity or without growth.", minimum: 0.0, type: integer}
-                        name: {description: "Name of the database.", type: string}
-                        percent: {description: "Its share of the load, in percent.", type: number}
-                        plannedPercent: {description: "Its share after the plan.", type: number}
-                        splitSeconds: {description: "Seconds that it would take to move half of its data.", minimum: 0.0, type: integer}
-                        targetPercent: {description: "The share that its weight gives it.", type: number}
-                      required: [bytes, name, percent, splitSeconds, targetPercent]
-                      type: object
-                    type: array
+                  databases: {description: "Estimates for each database. They are refreshed when one has changed by 5 %.", items: {description: "Estimates for one database. Its load is its bytes plus four weeks of its writes.", properties: {bytes: {description: "Size of its live rows and their index entries.", minimum: 0.0, type: integer}, daysUntilFull: {description: "Days until `bytes` reaches its `capacity`, at most 3650. Unset without a capacity or without growth.", minimum: 0.0, type: integer}, name: {description: "Name of the database.", type: string}, percent: {description: "Its share of the load, in percent.", type: number}, plannedPercent: {description: "Its share after the plan.", type: number}, splitSeconds: {description: "Seconds that it would take to move half of its data.", minimum: 0.0, type: integer}, targetPercent: {description: "The share that its weight gives it.", type: number}}, required: [bytes, name, percent, splitSeconds, targetPercent], type: object}, type: array}
                   hold: {description: "Why no step may begin or cut over now. Unset while the plan's conditions hold.", maxLength: 512, type: string}
                   message: {description: "The reason for the state.", maxLength: 512, type: string}
                   plan:
@@ -814,51 +339,20 @@ spec:
                     properties:
                       bytes: {description: "Estimated bytes that all moves copy.", minimum: 0.0, type: integer}
                       id: {description: "Identifies this plan for `approvedPlan`.", type: string}
-                      layout:
-                        description: "The resulting partition map."
-                        items:
-                          description: "A range of slots, by its lower bound, and the database that holds it."
-                          properties:
-                            database: {description: "Name of a database in `spec.databases`.", maxLength: 40, minLength: 1, type: string}
-                            from: {description: "First slot of the range.", maximum: 1048575.0, minimum: 0.0, type: integer}
-                          required: [database, from]
-                          type: object
-                        type: array
-                      moves:
-                        description: "The steps that copy data, in order. With `concurrentMoves`, a later one can begin early."
-                        items:
-                          description: "A step that copies data."
-                          properties:
-                            bytes: {description: "Estimated size.", minimum: 0.0, type: integer}
-                            from: {description: "First slot that moves.", minimum: 0.0, type: integer}
-                            percent: {description: "Its progress, which is 100 from its cutover on. Unset until it has begun.", minimum: 0.0, type: integer}
-                            source: {description: "Source database.", type: string}
-                            target: {description: "Target database.", type: string}
-                            until: {description: "First slot after those that move.", minimum: 0.0, type: integer}
-                          required: [bytes, from, source, target, until]
-                          type: object
-                        type: array
+                      layout: {description: "The resulting partition map.", items: {description: "A range of slots, by its lower bound, and the database that holds it.", properties: {database: {description: "Name of a database in `spec.databases`.", maxLength: 40, minLength: 1, type: string}, from: {description: "First slot of the range.", maximum: 1048575.0, minimum: 0.0, type: integer}}, required: [database, from], type: object}, type: array}
+                      moves: {description: "The steps that copy data, in order. With `concurrentMoves`, a later one can begin early.", items: {description: "A step that copies data.", properties: {bytes: {description: "Estimated size.", minimum: 0.0, type: integer}, from: {description: "First slot that moves.", minimum: 0.0, type: integer}, percent: {description: "Its progress, which is 100 from its cutover on. Unset until it has begun.", minimum: 0.0, type: integer}, source: {description: "Source database.", type: string}, target: {description: "Target database.", type: string}, until: {description: "First slot after those that move.", minimum: 0.0, type: integer}}, required: [bytes, from, source, target, until], type: object}, type: array}
                       percent: {description: "Progress over all moves, weighted by their size. Unset until the plan has begun.", minimum: 0.0, type: integer}
                       sampledAt: {description: "Time of the sample from which the sizes were estimated.", format: date-time, type: string}
                       seconds: {description: "Estimated duration of all moves, without waits for windows, approvals and standbys.", minimum: 0.0, type: integer}
                       started: {description: "Whether the plan has begun. Measurements then no longer change it.", type: boolean}
-                      warnings:
-                        description: "Risks that the operator cannot check."
-                        items: {type: string}
-                        type: array
+                      warnings: {description: "Risks that the operator cannot check.", items: {type: string}, type: array}
                       weightsHash: {description: "Hash of the weights that the plan is for.", type: string}
                     required: [bytes, id, layout, moves, seconds, started, weightsHash]
                     type: object
                   state: {description: "What the balancer is doing.", enum: [Measuring, Balanced, Uneven, AwaitingApproval, Waiting, Moving, Halted], type: string}
                 required: [message, state]
                 type: object
-              certificates:
-                description: "Expiry and renewal of node certificates."
-                properties:
-                  notAfter: {description: "Earliest expiry time of any node certificate.", format: date-time, type: string}
-                  renewAt: {description: "Time of the next renewal.", format: date-time, type: string}
-                required: [notAfter, renewAt]
-                type: object
+              certificates: {description: "Expiry and renewal of node certificates.", properties: {notAfter: {description: "Earliest expiry time of any node certificate.", format: date-time, type: string}, renewAt: {description: "Time of the next renewal.", format: date-time, type: string}}, required: [notAfter, renewAt], type: object}
               conditions:
                 description: "Standard Kubernetes status conditions."
                 items:
@@ -877,87 +371,32 @@ spec:
                 x-kubernetes-list-map-keys: [type]
                 x-kubernetes-list-type: map
               currentRevision: {description: "Last revision that was rolled out to all nodes.", maxLength: 64, type: string}
-              dataCenters:
-                description: "Replication to each other data centre, as the nodes last reported it."
-                items:
-                  description: "Replication to one other data centre."
-                  properties:
-                    name: {description: "Name of the member.", maxLength: 40, type: string}
-                    since: {description: "Time at which the operator first observed this state.", format: date-time, type: string}
-                    state: {description: "Replication state.", enum: [InSync, Behind, Joining, Unreachable, Retired], type: string}
-                  required: [name, since, state]
-                  type: object
-                maxItems: 64
-                type: array
-                x-kubernetes-list-map-keys: [name]
-                x-kubernetes-list-type: map
+              dataCenters: {description: "Replication to each other data centre, as the nodes last reported it.", items: {description: "Replication to one other data centre.", properties: {name: {description: "Name of the member.", maxLength: 40, type: string}, since: {description: "Time at which the operator first observed this state.", format: date-time, type: string}, state: {description: "Replication state.", enum: [InSync, Behind, Joining, Unreachable, Retired], type: string}}, required: [name, since, state], type: object}, maxItems: 64, type: array, x-kubernetes-list-map-keys: [name], x-kubernetes-list-type: map}
               databases:
                 description: "The managed databases, oldest first."
                 items:
                   description: "A managed database."
                   properties:
                     created: {description: "Whether its object has ever existed.", type: boolean}
-                    dsnSecretRef:
-                      description: "Secret that contains its DSN."
-                      properties:
-                        key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}
-                        name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}
-                      required: [name]
-                      type: object
+                    dsnSecretRef: {description: "Secret that contains its DSN.", properties: {key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                     message: {description: "What it waits for, or what to know about it.", type: string}
                     name: {description: "Its name in the partition map, `db-N`. Its object is named `CLUSTER-db-N`.", type: string}
                     since: {description: "When it entered that state.", format: date-time, type: string}
-                    state: {description: "The stage of its life.", enum: [Provisioning, Serving, Draining, Retired], type: string}
-                    template:
-                      description: "The type of its object. Unset without a template."
-                      properties:
-                        apiVersion: {description: "API group and version.", type: string}
-                        kind: {description: Kind., type: string}
-                      required: [apiVersion, kind]
-                      type: object
+                    state: {description: "The stage of its life.", enum: [Provisioning, Serving, Draining, Retired, Replaced, Lost], type: string}
+                    template: {description: "The type of its object. Unset without a template.", properties: {apiVersion: {description: "API group and version.", type: string}, kind: {description: Kind., type: string}}, required: [apiVersion, kind], type: object}
                     weight: {description: "1 if it should hold data, and 0 if not. Unset while the nodes need not open it.", minimum: 0.0, type: integer}
                   required: [dsnSecretRef, name, since, state]
                   type: object
                 type: array
               defaultImage: {description: "Image used while `spec.image` is unset: the operator's default when the cluster was created.", maxLength: 512, type: string}
-              federation:
-                description: "The cluster's identity in its network. Set only with `spec.federation`."
-                properties:
-                  bootstrapAddress: {description: "The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has\nan address.", maxLength: 400, type: string}
-                  id: {description: "The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or\n`deny`.", maxLength: 64, type: string}
-                required: [id]
-                type: object
-              layoutPlan:
-                description: "Remaining steps towards the layout. Unset in Manual mode."
-                properties:
-                  firstStep: {default: 0, description: "Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.", format: int64, type: integer}
-                  keptSteps:
-                    description: "Numbers of earlier TimRepartitions that belong to it too."
-                    items: {format: int64, type: integer}
-                    type: array
-                  layoutHash: {description: "Hash of the layout that this plan is for.", maxLength: 64, type: string}
-                  remaining: {default: 0, description: "Number of operations that have not changed the partition map yet.", format: int32, type: integer}
-                  steps:
-                    description: "The next 16 of those operations, in order."
-                    items: {maxLength: 200, type: string}
-                    maxItems: 16
-                    type: array
-                required: [layoutHash]
-                type: object
+              federation: {description: "The cluster's identity in its network. Set only with `spec.federation`.", properties: {bootstrapAddress: {description: "The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has\nan address.", maxLength: 400, type: string}, id: {description: "The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or\n`deny`.", maxLength: 64, type: string}}, required: [id], type: object}
+              layoutPlan: {description: "Remaining steps towards the layout. Unset in Manual mode.", properties: {awaitsApproval: {description: "After a switch to Declarative mode, the ID that `balance.approvedPlan` must name before a step runs.", type: string}, firstStep: {default: 0, description: "Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.", format: int64, type: integer}, keptSteps: {description: "Numbers of earlier TimRepartitions that belong to it too.", items: {format: int64, type: integer}, type: array}, layoutHash: {description: "Hash of the layout that this plan is for.", maxLength: 64, type: string}, remaining: {default: 0, description: "Number of operations that have not changed the partition map yet.", format: int32, type: integer}, steps: {description: "The next 16 of those operations, in order.", items: {maxLength: 200, type: string}, maxItems: 16, type: array}}, required: [layoutHash], type: object}
               nodes:
                 description: "Status of each node."
                 items:
                   description: "Status of one node."
                   properties:
-                    drain:
-                      description: "Progress of the current drain."
-                      properties:
-                        deadline: {description: "Time by which the node is stopped if `onTimeout` is Force.", format: date-time, type: string}
-                        initialConnections: {default: 0, description: "Connections open when the drain started.", format: int64, type: integer}
-                        remainingConnections: {default: 0, description: "Connections still open.", format: int64, type: integer}
-                        startedAt: {description: "Start time of the drain.", format: date-time, type: string}
-                      required: [deadline, startedAt]
-                      type: object
+                    drain: {description: "Progress of the current drain.", properties: {deadline: {description: "Time by which the node is stopped if `onTimeout` is Force.", format: date-time, type: string}, initialConnections: {default: 0, description: "Connections open when the drain started.", format: int64, type: integer}, remainingConnections: {default: 0, description: "Connections still open.", format: int64, type: integer}, startedAt: {description: "Start time of the drain.", format: date-time, type: string}}, required: [deadline, startedAt], type: object}
                     name: {description: "Name of the node and its pod.", maxLength: 63, type: string}
                     revision: {description: "Revision that the node runs.", maxLength: 64, type: string}
                     serving: {default: false, description: "Whether the node accepts clients.", type: boolean}
@@ -974,31 +413,10 @@ spec:
                 description: "The partition map, as the nodes report it."
                 properties:
                   activeRepartition: {description: "Name of the oldest running TimRepartition.", maxLength: 63, type: string}
-                  concurrentRepartitions:
-                    description: "Names of the TimRepartitions that run beside it."
-                    items: {maxLength: 63, type: string}
-                    maxItems: 100
-                    type: array
+                  concurrentRepartitions: {description: "Names of the TimRepartitions that run beside it.", items: {maxLength: 63, type: string}, maxItems: 100, type: array}
                   epoch: {default: 0, description: "Highest epoch of any range in the map.", format: int64, type: integer}
-                  map:
-                    description: "Ranges in the map. Omitted if there are more than 256."
-                    items:
-                      description: "A range of the map."
-                      properties:
-                        database: {description: "Database that stores the range.", maxLength: 40, type: string}
-                        epoch: {default: 0, description: "Epoch (version number) of the range's last change.", format: int64, type: integer}
-                        from: {description: "First slot.", minimum: 0.0, type: integer}
-                      required: [database, from]
-                      type: object
-                    maxItems: 256
-                    type: array
-                    x-kubernetes-list-map-keys: [from]
-                    x-kubernetes-list-type: map
-                  queuedRepartitions:
-                    description: "Names of the queued TimRepartitions."
-                    items: {maxLength: 63, type: string}
-                    maxItems: 100
-                    type: array
+                  map: {description: "Ranges in the map. Omitted if there are more than 256.", items: {description: "A range of the map.", properties: {database: {description: "Database that stores the range.", maxLength: 40, type: string}, epoch: {default: 0, description: "Epoch (version number) of the range's last change.", format: int64, type: integer}, from: {description: "First slot.", minimum: 0.0, type: integer}}, required: [database, from], type: object}, maxItems: 256, type: array, x-kubernetes-list-map-keys: [from], x-kubernetes-list-type: map}
+                  queuedRepartitions: {description: "Names of the queued TimRepartitions.", items: {maxLength: 63, type: string}, maxItems: 100, type: array}
                   ranges: {default: 0, description: "Number of ranges.", format: int32, type: integer}
                 type: object
               phase: {description: "Summary of the cluster state.", enum: [Pending, ScalingOut, ScalingIn, Updating, Running, Degraded, Unavailable, Stopped, Paused, Blocked, Deleting], type: string}
@@ -1009,56 +427,20 @@ spec:
               rollout:
                 description: "Progress of a rolling update that `spec.rollout` paces."
                 properties:
-                  canary:
-                    description: "The canary, once it has been ready."
-                    properties:
-                      baseline:
-                        description: "The nodes' message counters at the start."
-                        properties:
-                          failed: {description: "Messages that failed with a server error.", format: int64, type: integer}
-                          processes: {description: "Identifies the processes that counted.", maxLength: 64, type: string}
-                          stored: {description: "Messages that were stored.", format: int64, type: integer}
-                        required: [failed, processes, stored]
-                        type: object
-                      failure: {description: "Why the canary has failed.", maxLength: 200, type: string}
-                      node: {description: "Name of the node.", maxLength: 63, type: string}
-                      passed: {default: false, description: "Whether the soak time has ended without a failure.", type: boolean}
-                      process: {description: "Identifies the node's process, to detect a restart.", maxLength: 64, type: string}
-                      startedAt: {description: "Start of the soak time.", format: date-time, type: string}
-                    required: [node, process, startedAt]
-                    type: object
+                  canary: {description: "The canary, once it has been ready.", properties: {baseline: {description: "The nodes' message counters at the start.", properties: {failed: {description: "Messages that failed with a server error.", format: int64, type: integer}, processes: {description: "Identifies the processes that counted.", maxLength: 64, type: string}, stored: {description: "Messages that were stored.", format: int64, type: integer}}, required: [failed, processes, stored], type: object}, failure: {description: "Why the canary has failed.", maxLength: 200, type: string}, node: {description: "Name of the node.", maxLength: 63, type: string}, passed: {default: false, description: "Whether the soak time has ended without a failure.", type: boolean}, process: {description: "Identifies the node's process, to detect a restart.", maxLength: 64, type: string}, startedAt: {description: "Start of the soak time.", format: date-time, type: string}}, required: [node, process, startedAt], type: object}
                   readyAt: {description: "Time when all of them were first ready. The pause starts here.", format: date-time, type: string}
                   revision: {description: "Revision that is being rolled out.", maxLength: 64, type: string}
                   updatedNodes: {default: 0, description: "Number of nodes at that revision.", minimum: 0.0, type: integer}
                 required: [revision]
                 type: object
               selector: {description: "Pod label selector for the scale subresource.", maxLength: 512, type: string}
-              storageKey:
-                description: "Generations of the storage key, and the progress of a rotation."
-                properties:
-                  activeGeneration: {description: "Oldest key that any database uses for writes, or 0 if unknown.", minimum: 0.0, type: integer}
-                  completedGeneration: {description: "Oldest key that a row may have, or 0 if unknown.", minimum: 0.0, type: integer}
-                  generation: {description: "Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to\nthe next number.", minimum: 0.0, type: integer}
-                  message: {description: "Current step of the rotation, or the reason for a refusal.", maxLength: 512, type: string}
-                  phase: {description: "Phase of the latest rotation.", enum: [Activating, Reencrypting, Complete, Refused], type: string}
-                required: [activeGeneration, completedGeneration, generation, phase]
-                type: object
+              storageKey: {description: "Generations of the storage key, and the progress of a rotation.", properties: {activeGeneration: {description: "Oldest key that any database uses for writes, or 0 if unknown.", minimum: 0.0, type: integer}, completedGeneration: {description: "Oldest key that a row may have, or 0 if unknown.", minimum: 0.0, type: integer}, generation: {description: "Number of keys in the Secret. To rotate, set the annotation timcluster.io/storage-key-generation to\nthe next number.", minimum: 0.0, type: integer}, message: {description: "Current step of the rotation, or the reason for a refusal.", maxLength: 512, type: string}, phase: {description: "Phase of the latest rotation.", enum: [Activating, Reencrypting, Complete, Refused], type: string}}, required: [activeGeneration, completedGeneration, generation, phase], type: object}
               storageSize: {description: "Size of the smallest volume, or 0 if none is provisioned. `spec.storage.size` can be lowered to this\nvalue.", maxLength: 32, type: string}
               targetImage: {description: "Desired node image.", maxLength: 512, type: string}
               updateRevision: {description: "Desired revision (image and configuration).", maxLength: 64, type: string}
               updatedReplicas: {default: 0, description: "Number of nodes at the desired revision.", format: int32, type: integer}
               version: {description: "Version running on all nodes. Changes after the last node is updated.", maxLength: 256, type: string}
-              waits:
-                description: "What the operator is waiting for, with deadlines."
-                items:
-                  description: "Something that the operator is waiting for."
-                  properties:
-                    deadline: {description: "Time after which the Stalled condition reports the wait.", format: date-time, type: string}
-                    reason: {description: "What has not happened yet.", maxLength: 200, type: string}
-                  required: [deadline, reason]
-                  type: object
-                maxItems: 16
-                type: array
+              waits: {description: "What the operator is waiting for, with deadlines.", items: {description: "Something that the operator is waiting for.", properties: {deadline: {description: "Time after which the Stalled condition reports the wait.", format: date-time, type: string}, reason: {description: "What has not happened yet.", maxLength: 200, type: string}}, required: [deadline, reason], type: object}, maxItems: 16, type: array}
             type: object
         required: [spec]
         title: TimCluster
@@ -1072,6 +454,4 @@ spec:
         - {fieldPath: ".spec.dataCenter", message: "TIM-C104 dataCenter cannot be removed once nodes have run with it. try: retire the other members", rule: "has(self.spec.dataCenter) || !has(oldSelf.spec.dataCenter) || !has(oldSelf.status) || !has(oldSelf.status.dataCenters)"}
     served: true
     storage: true
-    subresources:
-      scale: {labelSelectorPath: ".status.selector", specReplicasPath: ".spec.replicas", statusReplicasPath: ".status.replicas"}
-      status: {}
+    subresources: {scale: {labelSelectorPath: ".status.selector", specReplicasPath: ".spec.replicas", statusReplicasPath: ".status.replicas"}, status: {}}

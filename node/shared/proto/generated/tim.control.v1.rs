@@ -1596,9 +1596,7 @@ pub mod node_control_client {
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(
-                    GrpcMethod::new("tim.control.v1.NodeControl", "TakeOver"),
-                );
+                .insert(GrpcMethod::new("tim.control.v1.NodeControl", "TakeOver"));
             self.inner.unary(req, path, codec).await
         }
         /// Idempotent by operation id.
@@ -2542,8 +2540,7 @@ pub mod node_control_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as NodeControl>::take_over(&inner, request)
-                                    .await
+                                <T as NodeControl>::take_over(&inner, request).await
                             };
                             Box::pin(fut)
                         }

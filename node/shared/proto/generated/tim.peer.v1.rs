@@ -8316,7 +8316,9 @@ pub mod withdrawals_server {
                 "/tim.peer.v1.Withdrawals/CopyLog" => {
                     #[allow(non_camel_case_types)]
                     struct CopyLogSvc<T: Withdrawals>(pub Arc<T>);
-                    impl<T: Withdrawals> tonic::server::UnaryService<super::CopyLogRequest>
+                    impl<
+                        T: Withdrawals,
+                    > tonic::server::UnaryService<super::CopyLogRequest>
                     for CopyLogSvc<T> {
                         type Response = super::CopyLogReply;
                         type Future = BoxFuture<

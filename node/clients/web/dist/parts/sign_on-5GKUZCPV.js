@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-WYHZTCFD.js";import"./chunk-GTSKBTSN.js";import"./chunk-W3MXUDSN.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
