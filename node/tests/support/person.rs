@@ -4,6 +4,7 @@ use super::TestCluster;
 use super::people::to_room;
 use super::raw::{self, Raw};
 use std::ops::{Deref, DerefMut};
+use tim_wire::extension::message::ATTACHMENT;
 use tim_wire::frame::empty_client_frame;
 use tim_wire::structs::{business, node_kind, operation};
 use tim_wire::{
@@ -188,11 +189,16 @@ impl Raw {
             .await;
     }
 
-    /// Sends a message, and skips others up to its echo: the next one with the same operation and text.
+    /// Sends a message, and skips others up to its echo: the next one with the same operation, text and
+    /// file. A new session can first receive earlier messages again.
     pub async fn echo_of(&mut self, sent: &TimMessage) -> TimMessage {
         self.send_struct(Command::Message, sent).await;
-        // The echo of a revocation drops an empty text.
-        let key = |message: &TimMessage| (message.od_type, message.data_string.clone().unwrap_or_default());
+        let key = |message: &TimMessage| {
+            // The echo of a revocation drops an empty text.
+            let text = message.data_string.clone().unwrap_or_default();
+            let file = message.extend.as_ref().and_then(|extend| extend.get(ATTACHMENT));
+            (message.od_type, text, file.cloned())
+        };
         self.skip_to(|echo| key(echo) == key(sent)).await
     }
 
