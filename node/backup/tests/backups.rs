@@ -130,6 +130,7 @@ impl Site {
     /// Opens the databases as a node does, founding the cluster if they are new.
     async fn open(&self) -> Store {
         let store = Store::with_accounts(self.config(), Announce::default(), &[self.rule.to_vec()]);
+        migration::choose_account_rule(&store, 0);
         store.configure(self.dsns()).unwrap();
         for name in store.databases() {
             let database = store.database(&name).unwrap();

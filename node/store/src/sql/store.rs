@@ -187,8 +187,8 @@ impl Store {
     }
 
     /// Like [`Self::announcing`], for a store that creates accounts. It refuses a database whose account IDs
-    /// derive from none of `rules`. Of several, the stored data selects one, and the first is that of data
-    /// without a record.
+    /// derive from none of `rules`. The stored data selects one, and the first is that of data without a
+    /// record. Even an only rule is unknown until then, because it may be a mistake that must change nothing.
     #[must_use]
     pub fn with_accounts(config: StoreConfig, announce: Announce, rules: &[Vec<u8>]) -> Self {
         let account_rules = rules.iter().map(|rule| config.keys.account_rule(rule)).collect();
@@ -197,7 +197,7 @@ impl Store {
             keys: config.keys,
             announce,
             account_rules,
-            chosen_rule: AtomicUsize::new(if rules.len() > 1 { usize::MAX } else { 0 }),
+            chosen_rule: AtomicUsize::new(usize::MAX),
             features: FeatureGate::default(),
             flags_names: AtomicBool::new(false),
             ticket_key: AtomicU32::new(1),

@@ -20,6 +20,7 @@ on_every_engine!(
     database_with_another_account_id_rule_is_refused,
     new_cluster_gets_the_rule_of_its_first_node,
     stored_ids_decide_the_rule_for_a_new_database,
+    mistaken_rule_leaves_a_database_without_ids_alone,
     recorded_settings_are_added_and_removed,
     a_schema_that_needs_a_newer_node_is_refused,
     only_one_node_may_found_the_control_group,
@@ -104,7 +105,7 @@ async fn another_storage_key_is_refused(engine: Engine) {
 
 async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
     let fresh = Fresh::new(engine).await;
-    let under = |rule: &[u8]| {
+    let start = async |rule: &[u8]| {
         let config = StoreConfig {
             cluster: CLUSTER.to_owned(),
             keys: StorageKeys::single(KEY.into()).unwrap(),
@@ -112,32 +113,33 @@ async fn database_with_another_account_id_rule_is_refused(engine: Engine) {
         let store = Store::with_accounts(config, Announce::default(), &[rule.to_vec()]);
         let name = database_name("d0");
         store.configure([(name.clone(), &fresh.dsn)]).unwrap();
-        store.database(&name).unwrap()
+        migration::prepare(&store.database(&name).unwrap()).await?;
+        migration::settle_account_rule(&store, &[name], 0).await
     };
-    migration::prepare(&under(b"derived")).await.unwrap();
+    start(b"derived").await.unwrap();
     // No account exists yet.
-    migration::prepare(&under(b"names")).await.unwrap();
+    start(b"names").await.unwrap();
     Pair::new("alice", "bob").befriend(&fresh.node().await).await;
-    let error = migration::prepare(&under(b"derived")).await.unwrap_err();
+    let error = start(b"derived").await.unwrap_err();
     assert!(matches!(error, StoreError::OtherAccountIds { .. }), "{error}");
     assert_eq!(
         (error.cause().code, error.retry()),
         ("TIM-S118", Retry::AfterRemedy)
     );
-    migration::prepare(&under(b"names")).await.unwrap();
+    start(b"names").await.unwrap();
 }
 
 /// Returns a node's store that allows two rules, and the names of its databases.
 fn with_two_rules(databases: [&Fresh; 2]) -> (Store, [tim_core::id::DatabaseName; 2]) {
+    with_rules(databases, &[b"derived".to_vec(), b"keyed".to_vec()])
+}
+
+fn with_rules(databases: [&Fresh; 2], rules: &[Vec<u8>]) -> (Store, [tim_core::id::DatabaseName; 2]) {
     let config = StoreConfig {
         cluster: CLUSTER.to_owned(),
         keys: StorageKeys::single(KEY.into()).unwrap(),
     };
-    let store = Store::with_accounts(
-        config,
-        Announce::default(),
-        &[b"derived".to_vec(), b"keyed".to_vec()],
-    );
+    let store = Store::with_accounts(config, Announce::default(), rules);
     let names = ["d0", "d1"].map(database_name);
     let dsns = databases.map(|fresh| fresh.dsn.clone());
     store.configure(names.clone().into_iter().zip(dsns)).unwrap();
@@ -183,6 +185,21 @@ async fn stored_ids_decide_the_rule_for_a_new_database(engine: Engine) {
     assert_eq!(open(&with_two_rules(databases), 1, 1).await, Some(0));
     let error = migration::adopt_account_rule(&node.0, 1).await.unwrap_err();
     assert!(matches!(error, StoreError::OtherAccountIds { .. }), "{error}");
+}
+
+async fn mistaken_rule_leaves_a_database_without_ids_alone(engine: Engine) {
+    let databases = [&Fresh::new(engine).await, &Fresh::new(engine).await];
+    let founder = with_two_rules(databases);
+    assert_eq!(open(&founder, 0, 1).await, None);
+    assert_eq!(open(&founder, 1, 1).await, Some(1));
+    Pair::new("alice", "bob")
+        .befriend(&databases[0].node().await)
+        .await;
+    let mistaken = with_rules(databases, &[b"derived".to_vec()]);
+    assert_eq!(open(&mistaken, 1, 0).await, None, "d0 may hold accounts");
+    let corrected = with_two_rules(databases);
+    assert_eq!(open(&corrected, 1, 0).await, Some(1));
+    assert_eq!(open(&corrected, 0, 0).await, Some(1));
 }
 
 async fn recorded_settings_are_added_and_removed(engine: Engine) {
