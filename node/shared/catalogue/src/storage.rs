@@ -603,86 +603,6 @@ causes! {
         severity: Stays,
     }
 
-    CLUSTER_HELD_DATA = "TIM-S224" {
-        name: "cluster_held_data",
-        reason: "ClusterHeldData",
-        what: "The databases are empty, but the cluster has held data.",
-        why: "Their volumes are lost, or the DSNs lead to other databases.",
-        meaning: "Nodes create no tables and admit no client, so nobody can register the names of the lost accounts.",
-        remedy: "correct the DSNs, or restore a backup; to start empty instead, delete the file that the message names, or on Kubernetes run kubectl annotate secret NAME-storage timcluster.io/held-data-, with NAME-ca if spec.storageKeySecretRef is set",
-        severity: Stays,
-    }
-
-    ATTACHMENT_STORE_FOREIGN = "TIM-S225" {
-        name: "attachment_store_foreign",
-        reason: "AttachmentStoreForeign",
-        what: "The attachment store belongs to another cluster.",
-        why: "This cluster is a restore, a clone or a new one with that cluster's store, or that cluster has taken the store over.",
-        meaning: "Downloads work. Uploads fail, and no file is deleted.",
-        remedy: "if this cluster replaces the other, stop that one and run tim takeover CLUSTER; otherwise give this cluster a store of its own",
-        severity: Stays,
-    }
-
-    ATTACHMENT_STORE_UNCONFIRMED = "TIM-S226" {
-        name: "attachment_store_unconfirmed",
-        reason: "AttachmentStoreUnconfirmed",
-        what: "The attachment store has files, but no recorded owner.",
-        why: "Release 0.8.0 or an older one has written them, or they were copied without the object named owner.",
-        meaning: "This is advice, and does not affect health. Uploads and downloads work. A deleted attachment loses its key at once, but its encrypted file stays until the ownership is confirmed.",
-        remedy: "make sure that this cluster is the original and no staging copy, and run tim takeover CLUSTER",
-        severity: Stays,
-    }
-
-    ATTACHMENT_STORE_LOST = "TIM-S234" {
-        name: "attachment_store_lost",
-        reason: "AttachmentStoreLost",
-        what: "The attachment store is empty, but the databases have records of stored files.",
-        why: "Its bucket or volume is lost or not mounted, or the configuration names another one.",
-        meaning: "Uploads fail, and no file is deleted. Messages without attachments are not affected.",
-        remedy: "correct the store's settings, or put its files back with the object named owner; to give the files up, run tim takeover CLUSTER",
-        severity: Stays,
-    }
-
-    RESTORE_STORE_FOREIGN = "TIM-S227" {
-        name: "restore_store_foreign",
-        reason: "RestoreStoreForeign",
-        what: "A restore cannot write files to an attachment store that belongs to another cluster.",
-        why: "The store lacks files of the backup. Its owner has deleted them, or never had them.",
-        meaning: "The restore writes nothing there. In the original's store, it leaves those files out and continues. In any other, it fails.",
-        remedy: "to get every file of the backup, restore with an empty attachment store, such as a new prefix or directory",
-        severity: Stays,
-    }
-
-    PRIMARY_KEY_MISSING = "TIM-S239" {
-        name: "primary_key_missing",
-        reason: "PrimaryKeyMissing",
-        what: "A table has lost its primary key, and may have several rows for one key.",
-        why: "The key was dropped, or a tool has copied the table without it.",
-        meaning: "Writes to the table may fail. A backup completes, and counts the table as one damaged row. A restore keeps the newest row of each key.",
-        remedy: "take a backup and restore it into empty databases; or delete all but the highest version of each key, and add the primary key again",
-        severity: Stays,
-    }
-
-    RECOVERY_KEY_UNUSABLE = "TIM-S240" {
-        name: "recovery_key_unusable",
-        reason: "RecoveryKeyUnusable",
-        what: "A backup cannot encrypt the cluster's keys to the recovery key.",
-        why: "The public recovery key is malformed, or a key file of the node is unreadable or lacks a key that is in use.",
-        meaning: "The backup completes, but only a copy of the storage key opens it.",
-        remedy: "repair the key that the log names, or run tim backup create-key with --replace; then back up again",
-        severity: Stays,
-    }
-
-    COMMIT_LOSS_NOT_ACCEPTED = "TIM-S248" {
-        name: "commit_loss_not_accepted",
-        reason: "CommitLossNotAccepted",
-        what: "A database server acknowledges commits before they are on its disk, and no administrator has accepted that.",
-        why: "A setting of the server turns the flush of its log off, and a session cannot override it.",
-        meaning: "The database gets no further slots. It serves those that it has, but a crash of the server or its machine can lose acknowledged messages.",
-        remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB; or set acceptCommitLoss: true in its entry of spec.databases",
-        severity: Stays,
-    }
-
     OLDER_NODE_RUNS = "TIM-S211" {
         name: "older_node_runs",
         reason: "OlderNodeRuns",
@@ -690,56 +610,6 @@ causes! {
         why: "A node of 0.7.0 or older is running, or a hold or another data centre keeps nodes of 0.8.0 at a lower level.",
         meaning: "This node changes no data and is not ready. The other nodes keep serving.",
         remedy: "return this node to its previous version, upgrade to 0.8.0 without upgrade.hold_feature_level and wait for level 7; or stop all nodes, and then start them with this version",
-        severity: Stays,
-    }
-
-    RESTORE_DOES_NOT_FIT = "TIM-S235" {
-        name: "restore_does_not_fit",
-        reason: "RestoreDoesNotFit",
-        what: "The backup does not fit into the databases.",
-        why: "Its rows would fill a database beyond 90 % of its capacity, however the slots are divided.",
-        meaning: "Nothing was written. Managed databases are added up to maxCount, and the restore is then retried.",
-        remedy: "raise managedDatabases.maxCount or the capacity, or add databases to spec.databases",
-        severity: Stays,
-    }
-
-    SPACE_LEFT_TO_CHAT = "TIM-S243" {
-        name: "space_left_to_chat",
-        reason: "SpaceLeftToChat",
-        what: "A job that writes in bulk waits for disk space.",
-        why: "The database's disk has no room for the job beside the reserve for chat, which is 64 MiB to 1 GiB.",
-        meaning: "Chat can use the remaining space. The job keeps its progress, and continues within ten minutes once there is room. An import must be run again.",
-        remedy: "enlarge the database's disk, free space on it, or move a part of its data with tim split",
-        severity: Stays,
-    }
-
-    DAMAGE_FOUND = "TIM-S244" {
-        name: "damage_found",
-        reason: "DamageFound",
-        what: "The databases have damaged or missing rows that were not repaired.",
-        why: "The repair was a dry run, or the rows are not messages, or their key is unknown.",
-        meaning: "Requests that need these rows fail, and backups lack them. The repair's log names the first ones.",
-        remedy: "copy the rows from a restored backup, or give them up with tim repair; add --all for rows that are not messages or have an unknown key",
-        severity: Stays,
-    }
-
-    REFILL_REFUSED = "TIM-S228" {
-        name: "refill_refused",
-        reason: "RefillRefused",
-        what: "The database cannot be refilled now.",
-        why: "It is not empty, is unreachable or is still used by a node, or this node is refilling another one.",
-        meaning: "Nothing was changed.",
-        remedy: "give the database an empty, reachable server, and wait until tim status shows it as lost",
-        severity: Stays,
-    }
-
-    REFILL_NO_BACKUP = "TIM-S229" {
-        name: "refill_no_backup",
-        reason: "RefillNoBackup",
-        what: "No backup can refill the database.",
-        why: "The place has no whole backup of this cluster with the database's slots, or no place is configured.",
-        meaning: "Nothing was changed. The other databases keep serving.",
-        remedy: "name a backup with --from, or give up the data with --accept-loss",
         severity: Stays,
     }
 
@@ -771,5 +641,135 @@ causes! {
         meaning: "Withdrawals still take effect. After a restore, clients may stay out until an administrator accepts an incomplete log.",
         remedy: "free space on the node's volume, or check the backup bucket and its credentials",
         severity: Retried,
+    }
+
+    CLUSTER_HELD_DATA = "TIM-S224" {
+        name: "cluster_held_data",
+        reason: "ClusterHeldData",
+        what: "The databases are empty, but the cluster has held data.",
+        why: "Their volumes are lost, or the DSNs lead to other databases.",
+        meaning: "Nodes create no tables and admit no client, so nobody can register the names of the lost accounts.",
+        remedy: "correct the DSNs, or restore a backup; to start empty instead, delete the file that the message names, or on Kubernetes run kubectl annotate secret NAME-storage timcluster.io/held-data-, with NAME-ca if spec.storageKeySecretRef is set",
+        severity: Stays,
+    }
+
+    ATTACHMENT_STORE_FOREIGN = "TIM-S225" {
+        name: "attachment_store_foreign",
+        reason: "AttachmentStoreForeign",
+        what: "The attachment store belongs to another cluster.",
+        why: "This cluster is a restore, a clone or a new one with that cluster's store, or that cluster has taken the store over.",
+        meaning: "Downloads work. Uploads fail, and no file is deleted.",
+        remedy: "if this cluster replaces the other, stop that one and run tim takeover CLUSTER; otherwise give this cluster a store of its own",
+        severity: Stays,
+    }
+
+    ATTACHMENT_STORE_UNCONFIRMED = "TIM-S226" {
+        name: "attachment_store_unconfirmed",
+        reason: "AttachmentStoreUnconfirmed",
+        what: "The attachment store has files, but no recorded owner.",
+        why: "Release 0.8.0 or an older one has written them, or they were copied without the object named owner.",
+        meaning: "This is advice, and does not affect health. Uploads and downloads work. A deleted attachment loses its key at once, but its encrypted file stays until the ownership is confirmed.",
+        remedy: "make sure that this cluster is the original and no staging copy, and run tim takeover CLUSTER",
+        severity: Stays,
+    }
+
+    RESTORE_STORE_FOREIGN = "TIM-S227" {
+        name: "restore_store_foreign",
+        reason: "RestoreStoreForeign",
+        what: "A restore cannot write files to an attachment store that belongs to another cluster.",
+        why: "The store lacks files of the backup. Its owner has deleted them, or never had them.",
+        meaning: "The restore writes nothing there. In the original's store, it leaves those files out and continues. In any other, it fails.",
+        remedy: "to get every file of the backup, restore with an empty attachment store, such as a new prefix or directory",
+        severity: Stays,
+    }
+
+    REFILL_REFUSED = "TIM-S228" {
+        name: "refill_refused",
+        reason: "RefillRefused",
+        what: "The database cannot be refilled now.",
+        why: "It is not empty, is unreachable or is still used by a node, or this node is refilling another one.",
+        meaning: "Nothing was changed.",
+        remedy: "give the database an empty, reachable server, and wait until tim status shows it as lost",
+        severity: Stays,
+    }
+
+    REFILL_NO_BACKUP = "TIM-S229" {
+        name: "refill_no_backup",
+        reason: "RefillNoBackup",
+        what: "No backup can refill the database.",
+        why: "The place has no whole backup of this cluster with the database's slots, or no place is configured.",
+        meaning: "Nothing was changed. The other databases keep serving.",
+        remedy: "name a backup with --from, or give up the data with --accept-loss",
+        severity: Stays,
+    }
+
+    ATTACHMENT_STORE_LOST = "TIM-S234" {
+        name: "attachment_store_lost",
+        reason: "AttachmentStoreLost",
+        what: "The attachment store is empty, but the databases have records of stored files.",
+        why: "Its bucket or volume is lost or not mounted, or the configuration names another one.",
+        meaning: "Uploads fail, and no file is deleted. Messages without attachments are not affected.",
+        remedy: "correct the store's settings, or put its files back with the object named owner; to give the files up, run tim takeover CLUSTER",
+        severity: Stays,
+    }
+
+    RESTORE_DOES_NOT_FIT = "TIM-S235" {
+        name: "restore_does_not_fit",
+        reason: "RestoreDoesNotFit",
+        what: "The backup does not fit into the databases.",
+        why: "Its rows would fill a database beyond 90 % of its capacity, however the slots are divided.",
+        meaning: "Nothing was written. Managed databases are added up to maxCount, and the restore is then retried.",
+        remedy: "raise managedDatabases.maxCount or the capacity, or add databases to spec.databases",
+        severity: Stays,
+    }
+
+    PRIMARY_KEY_MISSING = "TIM-S239" {
+        name: "primary_key_missing",
+        reason: "PrimaryKeyMissing",
+        what: "A table has lost its primary key, and may have several rows for one key.",
+        why: "The key was dropped, or a tool has copied the table without it.",
+        meaning: "Writes to the table may fail. A backup completes, and counts the table as one damaged row. A restore keeps the newest row of each key.",
+        remedy: "take a backup and restore it into empty databases; or delete all but the highest version of each key, and add the primary key again",
+        severity: Stays,
+    }
+
+    RECOVERY_KEY_UNUSABLE = "TIM-S240" {
+        name: "recovery_key_unusable",
+        reason: "RecoveryKeyUnusable",
+        what: "A backup cannot encrypt the cluster's keys to the recovery key.",
+        why: "The public recovery key is malformed, or a key file of the node is unreadable or lacks a key that is in use.",
+        meaning: "The backup completes, but only a copy of the storage key opens it.",
+        remedy: "repair the key that the log names, or run tim backup create-key with --replace; then back up again",
+        severity: Stays,
+    }
+
+    SPACE_LEFT_TO_CHAT = "TIM-S243" {
+        name: "space_left_to_chat",
+        reason: "SpaceLeftToChat",
+        what: "A job that writes in bulk waits for disk space.",
+        why: "The database's disk has no room for the job beside the reserve for chat, which is 64 MiB to 1 GiB.",
+        meaning: "Chat can use the remaining space. The job keeps its progress, and continues within ten minutes once there is room. An import must be run again.",
+        remedy: "enlarge the database's disk, free space on it, or move a part of its data with tim split",
+        severity: Stays,
+    }
+
+    DAMAGE_FOUND = "TIM-S244" {
+        name: "damage_found",
+        reason: "DamageFound",
+        what: "The databases have damaged or missing rows that were not repaired.",
+        why: "The repair was a dry run, or the rows are not messages, or their key is unknown.",
+        meaning: "Requests that need these rows fail, and backups lack them. The repair's log names the first ones.",
+        remedy: "copy the rows from a restored backup, or give them up with tim repair; add --all for rows that are not messages or have an unknown key",
+        severity: Stays,
+    }
+
+    COMMIT_LOSS_NOT_ACCEPTED = "TIM-S248" {
+        name: "commit_loss_not_accepted",
+        reason: "CommitLossNotAccepted",
+        what: "A database server acknowledges commits before they are on its disk, and no administrator has accepted that.",
+        why: "A setting of the server turns the flush of its log off, and a session cannot override it.",
+        meaning: "The database gets no further slots. It serves those that it has, but a crash of the server or its machine can lose acknowledged messages.",
+        remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB; or set acceptCommitLoss: true in its entry of spec.databases",
+        severity: Stays,
     }
 }
