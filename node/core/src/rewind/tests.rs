@@ -230,7 +230,9 @@ fn writes_on_the_copy_or_a_stand_in_keep_the_gate_closed_until_confirmed() {
         } = replace(&copy, &row_at(9), "7 1");
         let reclaims = [3, 4].map(|epoch| ledger.reclaims(&name(0), &name(1), Epoch(epoch)));
         assert_eq!(reclaims, [is_stand_in, false]);
-        let ends = [0, 7].map(|days| ledger.records()[1].confirms_at(days));
+        let record = &ledger.records()[1];
+        assert_eq!(record.confirms_at(7), None, "it awaits its replay");
+        let ends = [0, 7].map(|days| record.after_replay().confirms_at(days));
         assert_eq!(ends, [None, Some(repair.epoch + 604_800)]);
         repair.completed = repair.epoch;
         let mut summary = Summary {
