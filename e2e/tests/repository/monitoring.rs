@@ -125,6 +125,7 @@ fn message_alert_counts_every_server_error() {
         "node_starting",
         "sign_on_provider_fails",
     ];
+    let of_jobs = ["commit_loss_not_accepted", "space_left_to_chat"];
     let not_faults = [
         "access_being_withdrawn",
         "address_moving",
@@ -136,7 +137,8 @@ fn message_alert_counts_every_server_error() {
         "row_too_large",
         "usage_being_counted",
     ];
-    assert_eq!(uncounted, of_logins.into_iter().chain(not_faults).collect());
+    let exempt = of_logins.into_iter().chain(of_jobs).chain(not_faults);
+    assert_eq!(uncounted, exempt.collect());
 }
 
 #[tokio::test]

@@ -142,7 +142,7 @@ groups:
     # e2e/tests/repository/monitoring.rs compares the error types with the node's.
     expr: |-
       sum by (namespace, timcluster) (
-        rate(tim_message_rejected_total{job="tim-node", error_type=~"storage_.+|database_.+|fence_refused|journal_sequence_behind|node_overloaded|hook_unavailable|user_database_fails|commit_stalled|data_center_unreachable|registrar_unavailable|attachment_store_failed|wrong_storage_key|other_account_ids|protection_omitted|restore_unfinished|older_node_runs|unknown_database_scheme|unsupported_database_server"}[5m])
+        rate(tim_message_rejected_total{job="tim-node", error_type=~"storage_.+|database_.+|fence_refused|journal_sequence_behind|node_overloaded|hook_unavailable|user_database_fails|commit_stalled|data_center_unreachable|registrar_unavailable|attachment_store_failed|wrong_storage_key|other_account_ids|protection_omitted|restore_unfinished|replay_pending|cluster_held_data|older_node_runs|unknown_database_scheme|unsupported_database_server"}[5m])
       ) / sum by (namespace, timcluster) (
         rate(tim_message_accepted_total{job="tim-node"}[5m]) or rate(tim_message_rejected_total{job="tim-node"}[5m])
       ) > 0.01
