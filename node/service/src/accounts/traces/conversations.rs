@@ -88,7 +88,8 @@ pub(in crate::accounts) async fn clear_history(runtime: &Runtime, id: &AccountId
 
 #[crate::boxed]
 async fn clear_one(runtime: &Runtime, id: &AccountId, conversation: ConversationId) -> Result<(), Report> {
-    let (all, newest) = (Visibility::all(), HistoryRange::up_to(None));
+    let all = Visibility::all();
+    let newest = HistoryRange::up_to(None);
     let (page, _) = runtime
         .databases
         .visible_history(&conversation, &all, newest, 1, PAGE_BYTES)
