@@ -351,6 +351,8 @@ impl Databases {
             Err(
                 StoreError::RepairPending | StoreError::ReplayPending { .. } | StoreError::RewindUnconfirmed,
             ) => {}
+            // It may have no file or no tables yet. Its manager reports what keeps it from opening.
+            Err(_) if !self.is_open(database) => {}
             Err(error) => self.health.failed(database, error, wrote, crate::clock::now()),
         }
     }

@@ -51,7 +51,10 @@ impl AccountIndex {
     /// Runs until the process ends.
     #[crate::boxed]
     pub async fn maintain_names(self: Arc<Self>) {
-        while !matches!(self.begin_due_pass(true).await, Ok(true)) {
+        let databases = &self.runtime.databases;
+        while !databases.is_open(&databases.place_slot(Slot(0)).0)
+            || !matches!(self.begin_due_pass(true).await, Ok(true))
+        {
             sleep(POLL).await;
         }
         let interval = if self.runtime.config.has_directory() {
