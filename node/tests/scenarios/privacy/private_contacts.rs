@@ -14,7 +14,7 @@ use crate::support::federation::{ALPHA, BETA, Federation};
 use crate::support::raw::DOMAIN;
 use crate::support::{WAIT_TIMEOUT, eventually};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use evidence::{Record, Subject, Tracing, account_key, link, tenant_key};
+use evidence::{Record, Subject, Tracing, WITHDRAWAL_LOG, account_key, link, tenant_key};
 use std::path::PathBuf;
 use std::time::Duration;
 use tim_client::encryption::{DeviceStore, Encryption, RecoveryKey};
@@ -238,6 +238,9 @@ async fn nothing_that_clusters_keep_links_private_contacts() {
     }
     records.extend(stored(&net, &[ALPHA, BETA]));
     Box::pin(block(&devices)).await;
+    let is_deletion = |record: &Record| record.source == WITHDRAWAL_LOG && record.mentions(&mailboxes);
+    let is_logged = async || stored(&net, &[ALPHA, BETA]).iter().any(is_deletion);
+    eventually("the withdrawal log has the deleted mailbox", is_logged).await;
     records.extend(stored(&net, &[ALPHA, BETA]));
     records.extend(tracing.finish());
 

@@ -8,6 +8,8 @@ use crate::support::sqlite::{self, Cell};
 use aws_lc_rs::{aead, hkdf, hmac};
 use base64::prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD, Engine as _};
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::fs;
+use tim_core::withdrawal::SegmentId;
 use tim_telemetry::{Settings, Telemetry};
 use tokio::runtime::Runtime;
 
@@ -15,11 +17,15 @@ use tokio::runtime::Runtime;
 const STORAGE_KEY: [u8; 32] = [7; 32];
 /// The size of a row key. Any two records that share so many random bytes can be joined.
 const KEY_BYTES: usize = 16;
+/// The table and ID of the row with the cluster's identity, a random number that is not encrypted.
+const IDENTITY_ROW: (&str, &str) = ("tim_account_rule", "-50");
+/// The source of the withdrawal log's records.
+pub(super) const WITHDRAWAL_LOG: &str = "withdrawal log";
 
-/// A decrypted row, a log line, or the spans of one trace.
+/// A decrypted row or withdrawal, a log line, or the spans of one trace.
 #[derive(Clone)]
 pub(super) struct Record {
-    /// The table, `log` or `trace`.
+    /// The table, [`WITHDRAWAL_LOG`], `log` or `trace`.
     pub(super) source: String,
     cells: Vec<Vec<u8>>,
 }
@@ -138,7 +144,7 @@ pub(super) fn link(
     None
 }
 
-/// Returns the decrypted rows and the log lines of a cluster with one node and one database.
+/// Returns the decrypted rows and withdrawals, and the log lines, of a cluster with one node and one database.
 pub(super) fn records(cluster: &TestCluster) -> Vec<Record> {
     let file = cluster.directory.path().join("data/d0.db");
     let mut records = Vec::new();
@@ -150,6 +156,35 @@ pub(super) fn records(cluster: &TestCluster) -> Vec<Record> {
         records.extend(rows.iter().map(|row| decrypt_row(table, &columns, row)));
     }
     records.extend(cluster.log(0).lines().map(|line| Record::text("log", line)));
+    for log in fs::read_dir(cluster.nodes[0].directory.join("state/withdrawals")).unwrap() {
+        for file in fs::read_dir(log.unwrap().path()).unwrap() {
+            let file = file.unwrap();
+            if let Some(id) = file.file_name().to_str().and_then(SegmentId::parse) {
+                records.extend(decrypt_segment(id, &fs::read(file.path()).unwrap()));
+            }
+        }
+    }
+    records
+}
+
+/// A frame is a length of 4 bytes and an encrypted value. The last may still be incomplete.
+fn decrypt_segment(id: SegmentId, bytes: &[u8]) -> Vec<Record> {
+    let mut records = Vec::new();
+    let mut offset = 0;
+    while let Some((length, rest)) = bytes[offset..].split_first_chunk::<4>()
+        && let Some(value) = rest.get(..u32::from_be_bytes(*length) as usize)
+    {
+        let mut place = b"tim_journal\0withdrawal log\0".to_vec();
+        place.extend(id.start_ms.to_be_bytes());
+        place.extend(id.stream.0.to_be_bytes());
+        place.extend((offset as u128).to_be_bytes());
+        let plain = decrypt(place, value.to_vec());
+        records.push(Record {
+            source: WITHDRAWAL_LOG.to_owned(),
+            cells: vec![plain.unwrap_or_else(|| panic!("cannot decrypt {} at {offset}", id.name()))],
+        });
+        offset += length.len() + value.len();
+    }
     records
 }
 
@@ -164,8 +199,9 @@ fn decrypt_row(table: &str, columns: &[Vec<Cell>], row: &[Cell]) -> Record {
     if table == "tim_journal" {
         keys.extend(row[1].text().parse::<u128>().unwrap().to_be_bytes());
     }
+    let is_plain = table == IDENTITY_ROW.0 && row[0].text() == IDENTITY_ROW.1;
     let open = |(column, cell): (&Vec<Cell>, &Cell)| {
-        if !cell.is_binary || cell.bytes.len() <= KEY_BYTES {
+        if is_plain || !cell.is_binary || cell.bytes.len() <= KEY_BYTES {
             return cell.bytes.clone();
         }
         let column = column[0].text();
