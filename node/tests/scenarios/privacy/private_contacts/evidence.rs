@@ -144,7 +144,7 @@ pub(super) fn link(
     None
 }
 
-/// Returns the decrypted rows and withdrawals, and the log lines, of a cluster with one node and one database.
+/// Returns the decrypted rows, log lines and withdrawals of a cluster with one node and one database.
 pub(super) fn records(cluster: &TestCluster) -> Vec<Record> {
     let file = cluster.directory.path().join("data/d0.db");
     let mut records = Vec::new();
