@@ -515,7 +515,11 @@ async fn bucket_holds_backups_and_attachments() {
     jobs.delete("monday").await.unwrap();
     ended(&jobs, "monday").await;
     assert!(matches!(jobs.delete("monday").await.unwrap().1, Status::Absent));
-    assert_eq!(server.contents().unwrap(), (2 + 2, 0));
+    // Each store keeps its two files. The restore has also recorded the owner of the new one.
+    assert_eq!(server.contents().unwrap(), (2 + 2 + 1, 0));
+    let restored = Blobs::open(&target.cluster.attachments).unwrap();
+    let ownership = restored.ownership(None).await.unwrap();
+    assert!(matches!(ownership, tim_blobs::Ownership::Other(owner) if owner.is_copy));
 
     // In a locked bucket, a deletion succeeds and hides the backup.
     server.lock().unwrap();
