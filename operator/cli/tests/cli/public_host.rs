@@ -184,6 +184,17 @@ impl Host {
             .to_owned()
     }
 
+    fn restore(&self) {
+        self.follow("Restore");
+        // The status of an unhealthy host is a failure.
+        let script = format!("{} --output json || true", documented("Operate")[0].trim_end());
+        await_that("the restored host shows its rewind", || {
+            let status: Value = serde_json::from_str(&self.run(&script)).unwrap_or_default();
+            status["nodes"][0]["state"] == "serving" && status["rewind"].is_object()
+        });
+        self.run(&documented("Restore")[1]);
+    }
+
     /// The test's addresses are not public, so the manifest must list them.
     fn install(&self) {
         self.run(&format!(
@@ -272,7 +283,7 @@ fn run_two_hosts() {
     a.follow("Upgrade");
     exchange(&mut alice, &mut bob, "after the restart");
     a.follow("Back up");
-    a.follow("Restore");
+    a.restore();
     assert_eq!(a.await_peers(1), bootstrap);
     exchange(&mut alice, &mut bob, "after the restore");
 
