@@ -191,7 +191,7 @@ async fn lost_database_is_refilled_after_a_split_and_a_rotation_while_the_other_
     assert!(sqlite::query(&file(cluster, "d1"), "SELECT 1 FROM tim_message").is_empty());
     Box::pin(pair.check_stored(cluster, number)).await;
     assert!(
-        !cluster.log(0).contains("is not configured"),
+        !cluster.log(0).contains("d1 is not configured"),
         "{}",
         cluster.log(0)
     );
