@@ -63,7 +63,7 @@ pub async fn run(
     target.check_changeable(&cluster).await?;
     if latest.awaits_replay {
         terminal.message(
-            "Clients will be admitted, although the withdrawal log may lack bans, deletions and new passwords.",
+            "Clients will be admitted, although later bans, deletions, removals and new passwords may be undone.",
         );
     }
     terminal.message("The lost accounts' friendships, memberships and files will be deleted for good.");

@@ -170,6 +170,12 @@ fn place_without_its_option_gets_the_right_form() {
 }
 
 #[test]
+fn restore_refuses_a_directory_without_the_withdrawal_log() {
+    let command = "restore monday chat.yaml --storage-key-file missing.key --withdrawals-from nowhere";
+    fails(&Place::with_example(), command, 2, "nowhere has no volumes");
+}
+
+#[test]
 fn failed_restore_keeps_up_from_creating_an_empty_cluster() {
     // The first fails before the cluster's name is known, and the second after.
     for manifest in ["missing.yaml", "chat.yaml"] {

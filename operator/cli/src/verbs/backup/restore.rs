@@ -32,6 +32,7 @@ use tim_plan::restore::{capacity_variables, further_databases};
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &RestoreArguments) -> Outcome {
     let directory = LocalDirectory::of(&parent_directory(global));
     markers::begin(&directory, None)?;
+    check_original(arguments)?;
     let (source, loaded) = load(terminal, &directory, arguments)?;
     let name = loaded.cluster.name_any();
     markers::begin(&directory, Some(&name))?;
@@ -110,6 +111,23 @@ fn add_databases(folder: &ClusterDirectory, cluster: &TimCluster, failure: &Fail
         return Ok(false);
     };
     managed::add_for_restore(folder, cluster, further).map_err(|error| Failure::unexpected(&error))
+}
+
+/// With a mistyped directory, the restore would lack the withdrawals that the administrator still has.
+fn check_original(arguments: &RestoreArguments) -> Outcome<()> {
+    let Some(original) = &arguments.withdrawals_from else {
+        return Ok(());
+    };
+    if !original_volumes(arguments).is_empty() {
+        return Ok(());
+    }
+    let observed = format!(
+        "--withdrawals-from: {} has no volumes of nodes",
+        original.display()
+    );
+    let remedy =
+        "name the original cluster's directory, such as .tim/chat, or omit the option if that is lost";
+    Err(Failure::usage(observed).remedy(remedy))
 }
 
 /// Returns the volumes of the cluster that was backed up, if it is on this machine.
