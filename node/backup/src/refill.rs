@@ -222,6 +222,7 @@ impl Refill {
                     newest_key: key,
                     account_rule: None,
                     protections: [].into(),
+                    founded_empty: false,
                     data_center: Vec::new(),
                     point_ms: if self.slot_count() == 0 { now_ms } else { 0 },
                     layout: BTreeMap::new(),

@@ -338,6 +338,7 @@ impl Target {
             newest_key: manifest.newest_key().generation,
             account_rule: None,
             protections,
+            founded_empty: manifest.founded_empty,
             data_center: (self.cluster.data_center)(&manifest.data_center)?
                 .into_iter()
                 .collect(),

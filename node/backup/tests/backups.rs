@@ -611,6 +611,27 @@ async fn wrong_key_or_settings_and_a_used_target_are_refused() {
 }
 
 #[tokio::test]
+async fn restored_cluster_has_the_founding_record_only_if_its_original_has() {
+    for level in [7, 8] {
+        let source = Site::new("old", 1);
+        let store = source.fill(&[]).await;
+        let founded_at = tim_core::feature::FeatureLevel(level);
+        migration::record_founding(&source.database(&store), founded_at)
+            .await
+            .unwrap();
+        let place = place(&source.directory.path().join("backup"));
+        source.back_up(&store, &place).await.unwrap();
+        let target = Site::new("new", 1);
+        target.restore(&place).await.unwrap();
+        let restored = target.open().await;
+        let has_record = migration::has_founding_record(&target.database(&restored))
+            .await
+            .unwrap();
+        assert_eq!(has_record, level == 8);
+    }
+}
+
+#[tokio::test]
 async fn backup_overwrites_nothing_and_replaces_only_incomplete_attempts() {
     let source = Site::new("old", 1);
     let store = source.fill(&[100]).await;

@@ -39,6 +39,9 @@ pub struct Manifest {
     /// The numbers of the recorded settings that protect the data. Absent before version 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protections: Option<std::collections::BTreeSet<u16>>,
+    /// Whether the cluster was founded empty by version 0.9.0 or later, and so has no older users.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub founded_empty: bool,
     /// The distinct copies of the data centre's record.
     pub data_center: Vec<String>,
     /// The cluster's ID in its network.

@@ -95,6 +95,7 @@ impl<'a> Run<'a> {
             key_check: hex::encode(migration::storage_key_check(store)),
             account_rule: settings.account_rule.as_deref().map(hex::encode),
             protections: Some(settings.protections.clone()),
+            founded_empty: settings.founded_empty,
             data_center: records
                 .map(|record| String::from_utf8_lossy(record).into_owned())
                 .collect(),

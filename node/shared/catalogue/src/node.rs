@@ -818,7 +818,7 @@ causes! {
         name: "earlier_access_unreviewed",
         reason: "EarlierAccessUnreviewed",
         what: "Accounts and rooms may date from the open defaults of release 0.8.0.",
-        why: "The cluster was upgraded or restored, has the default profile, and does not set accounts.registration.",
+        why: "The cluster or the original of its backup was upgraded. It has the default profile, and does not set accounts.registration.",
         meaning: "This is advice, and does not affect health. A user who registered earlier keeps the account, receives what a backend sends to its name, and can join and read every open room.",
         remedy: "review GET /api/v1/accounts, and block or adopt unknown accounts; review GET /api/v1/rooms, and send private: true to PATCH /api/v1/rooms/ROOM/settings for each open room that should be private; then set accounts.registration to invitation, closed or open, which ends this advice",
         severity: Stays,

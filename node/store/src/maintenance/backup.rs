@@ -72,6 +72,8 @@ pub struct Settings {
     pub account_rule: Option<Vec<u8>>,
     /// See [`crate::migration::protect`]. A restore records those of its own configuration.
     pub protections: BTreeSet<u16>,
+    /// See [`crate::migration::has_founding_record`].
+    pub founded_empty: bool,
     /// The distinct copies of the data centre's record.
     pub data_center: Vec<Vec<u8>>,
     /// The time of the snapshot, in Unix milliseconds.

@@ -54,6 +54,7 @@ pub use data_center::{
     data_center_record, holds_data, login_names_key, storage_key_check, swap_data_center_record,
 };
 pub use founding::{has_founding_record, record_founding};
+pub(crate) use founding::{has_founding_record_in, restore_founding_record};
 pub(crate) use level_column::{LEVEL_FIELD, encode_level};
 pub(crate) use protections::recorded_protections;
 pub use protections::{keep_protections, omitted_protections, protect};

@@ -246,7 +246,7 @@ impl Writer<'_> {
             .map(drop)
     }
 
-    /// Writes the fences, the feature level and the data centre's record, and declares the rewind.
+    /// Writes the fences, the feature level and the cluster's records, and declares the rewind.
     #[tim_macros::boxed]
     async fn complete(&self, transaction: &mut Transaction) -> Result<(), StoreError> {
         for range in self.map.ranges() {
@@ -273,6 +273,7 @@ impl Writer<'_> {
                 )
                 .await?;
         }
+        migration::restore_founding_record(transaction, self.settings.founded_empty).await?;
         let (_, server) = transaction.timeline("").await?;
         let point_ms = self.settings.point_ms;
         let timeline = if self.restore.is_refill() {

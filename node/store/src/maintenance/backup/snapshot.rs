@@ -339,6 +339,7 @@ async fn add_settings(transaction: &Transaction, settings: &mut Settings) -> Res
     settings
         .protections
         .extend(migration::recorded_protections(transaction).await?);
+    settings.founded_empty |= migration::has_founding_record_in(transaction).await?;
     if let Some(record) = migration::data_center_record_in(transaction).await?
         && !settings.data_center.contains(&record)
     {
@@ -357,6 +358,7 @@ impl Snapshot {
             newest_key: 1,
             account_rule: None,
             protections: [].into(),
+            founded_empty: false,
             data_center: Vec::new(),
             point_ms: self.point.as_millis() as i64,
             layout: [].into(),
