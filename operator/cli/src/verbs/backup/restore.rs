@@ -15,6 +15,7 @@ use serde_json::Value;
 use std::path::PathBuf;
 use tim_catalogue::{command_line, storage};
 use tim_crds::TimCluster;
+use tim_local::databases::{Location, places};
 use tim_local::directory::{ClusterDirectory, LocalDirectory, RESERVED_NAMES};
 use tim_local::documents::{Loaded, Source};
 use tim_local::file::{FileError, Readers, read_optional, remove_file, write_atomically, write_if_changed};
@@ -23,6 +24,8 @@ use tim_local::objects::ObjectStore;
 use tim_local::process::ProcessId;
 use tim_local::{managed, view};
 use tim_plan::restore::{capacity_variables, further_databases};
+
+const OTHER_DIRECTORY: &str = "restore into another directory with --dir, or move .tim away first";
 
 /// Restores a backup. If that fails for a new cluster, only a marker stays in `.tim`, unless the databases
 /// may have been committed: the next attempt would not copy the attachments again.
@@ -64,9 +67,7 @@ async fn restore(
     if status.is_some_and(|status| status.current_revision.is_some()) {
         let observed = format!("{name} has already run in {}", shown_path(directory.root()));
         let failure = Failure::new(&storage::RESTORE_TARGET_NOT_EMPTY, observed);
-        return Err(failure
-            .remedy("restore into another directory with --dir, or move .tim away first")
-            .exit(Exit::Refused));
+        return Err(failure.remedy(OTHER_DIRECTORY).exit(Exit::Refused));
     }
     let marker = markers::unfinished(&folder);
     let is_repeated = marker.exists();
@@ -90,6 +91,9 @@ async fn restore(
             node.command.envs(capacity_variables(&effective.spec));
             match node.run(terminal, global).await {
                 Err(failure) if add_databases(&folder, &cluster, &failure)? => node = command()?,
+                Err(failure) if is_about_own_files(&store, &folder, &cluster, &failure) => {
+                    break Err(failure.remedy(OTHER_DIRECTORY));
+                }
                 result => break result,
             }
         }
@@ -111,6 +115,20 @@ fn add_databases(folder: &ClusterDirectory, cluster: &TimCluster, failure: &Fail
         return Ok(false);
     };
     managed::add_for_restore(folder, cluster, further).map_err(|error| Failure::unexpected(&error))
+}
+
+/// Returns whether the databases that are not empty are files in `.tim`, which have no DSN to replace.
+fn is_about_own_files(
+    store: &ObjectStore,
+    folder: &ClusterDirectory,
+    cluster: &TimCluster,
+    failure: &Failure,
+) -> bool {
+    failure.code() == storage::RESTORE_TARGET_NOT_EMPTY.code
+        && places(store, folder, cluster).is_ok_and(|all| {
+            all.iter()
+                .all(|place| matches!(place.location, Location::File(_)))
+        })
 }
 
 /// With a mistyped directory, the restore would lack the withdrawals that the administrator still has.

@@ -70,6 +70,7 @@ fn restore_adds_the_databases_that_the_backup_needs_within_max_count() {
     fails(&limited(2), &restore, 1, "TIM-S235");
     let target = limited(8);
     assert!(succeeds(&target, &restore).contains("chat: restored"));
+    fails(&target, &restore, 5, "--dir");
     let restored = accounts(&target);
     assert!(restored.len() == 3 && !restored.contains(&0), "{restored:?}");
     assert_eq!([restored.iter().sum::<u32>()], accounts(&source)[..]);
