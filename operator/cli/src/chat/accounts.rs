@@ -10,7 +10,7 @@ use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use tim_catalogue::{command_line, protocol};
 use tim_client::wire::{Encoding, ErrorCode};
-use tim_client::{AccountError, Credentials, Rejection, register, register_with_code};
+use tim_client::{AccountError, Advice, Credentials, Rejection, register, register_with_code};
 use tim_config::Registration;
 use tim_local::file::{FileError, Readers, create_folder, read_optional, write_atomically};
 
@@ -202,8 +202,23 @@ pub(super) fn password_refused(name: &str, login: &Rejection, registration: &Rej
         .remedy("check the password, or choose another name with --as")
 }
 
+/// Explains a refused login or registration. If the server's state has caused it, another name does not help.
+pub(super) fn account_refused(name: &str, rejection: &Rejection) -> Failure {
+    let observed = format!("\"{name}\": {rejection}");
+    let failure = Failure::new(&command_line::ACCOUNT_REFUSED, observed);
+    let info = &rejection.info;
+    let is_servers = info.starts_with("TIM-S") || info.starts_with("TIM-N");
+    match info.split([' ', ':']).next().and_then(tim_catalogue::find) {
+        Some(cause) if is_servers => failure.remedy(cause.remedy),
+        _ if rejection.advice() == Advice::RetryLater => {
+            failure.remedy("retry later; if it lasts, check tim status")
+        }
+        _ => failure,
+    }
+}
+
 pub(super) fn not_registered(name: &str, rejection: &Rejection) -> Failure {
-    let failure = Failure::new(&command_line::ACCOUNT_REFUSED, format!("\"{name}\": {rejection}"));
+    let failure = account_refused(name, rejection);
     if is_restricted(rejection) {
         failure.remedy(
             "follow that advice; if the account exists, supply its correct password in TIM_PASSWORD or with --password-file",
@@ -282,6 +297,16 @@ mod tests {
             );
             assert_eq!(shown.contains("TIM_PASSWORD"), suggests_password, "{shown}");
         }
+    }
+
+    #[test]
+    fn refusal_by_the_servers_state_advises_no_other_name() {
+        let cause = &tim_catalogue::storage::REPLAY_PENDING;
+        let rejection = Rejection {
+            number: ErrorCode::Undefined.number(),
+            info: format!("{} {}", cause.code, cause.what),
+        };
+        assert_eq!(not_registered("erin", &rejection).report().remedy(), cause.remedy);
     }
 
     #[test]

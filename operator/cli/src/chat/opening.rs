@@ -1,6 +1,8 @@
 //! Finds an account's password and logs in.
 
-use super::accounts::{Accounts, DOMAIN, is_restricted, not_registered, password_refused, sign_up};
+use super::accounts::{
+    Accounts, DOMAIN, account_refused, is_restricted, not_registered, password_refused, sign_up,
+};
 use super::keys::{self, KeyFiles};
 use super::{Place, password};
 use crate::failure::{Failure, Outcome};
@@ -125,10 +127,7 @@ impl Attempt<'_> {
 
     fn failure(&self, error: &Error) -> Failure {
         match error {
-            Error::Connect(ConnectError::LoginRefused(rejection)) => {
-                let observed = format!("\"{}\": {rejection}", self.name);
-                Failure::new(&command_line::ACCOUNT_REFUSED, observed)
-            }
+            Error::Connect(ConnectError::LoginRefused(rejection)) => account_refused(self.name, rejection),
             Error::Connect(other) => Failure::new(&command_line::SERVER_UNREACHABLE, other.to_string()),
             other => keys::failure(other),
         }
