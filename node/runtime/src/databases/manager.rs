@@ -4,6 +4,8 @@
 
 use super::health::Evidence;
 use super::{Databases, stats};
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use tim_catalogue::{Report, storage as causes};
 use tim_config::secrets::{Outbound, files_in_dsn};
 use tim_core::id::DatabaseName;
 use tim_store::connection::within;
-use tim_store::{Content, Database, Limits, Retry, StoreError, journal, migration, probe, rewind};
+use tim_store::{Content, Database, Engine, Limits, Retry, StoreError, journal, migration, probe, rewind};
 
 /// How often the DSN file is read and a healthy database is probed. With it, `tim status` reports an outage
 /// of an idle database within five seconds.
@@ -58,6 +60,36 @@ fn is_refusal(error: &StoreError) -> bool {
 /// Closing waits for running statements.
 fn close_later(database: Database) {
     tokio::spawn(async move { database.close().await });
+}
+
+/// What is at the path of a SQLite database. Its connections would keep writing to a file that has left it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FileState {
+    Inode(u64),
+    Missing,
+    /// The database is no file, or its directory cannot be read.
+    Unknown,
+}
+
+impl FileState {
+    fn of(database: &Database) -> Self {
+        if database.engine() != Engine::Sqlite {
+            return Self::Unknown;
+        }
+        match std::fs::metadata(database.place()) {
+            Ok(metadata) => Self::Inode(metadata.ino()),
+            Err(error) if error.kind() == ErrorKind::NotFound => Self::Missing,
+            Err(_) => Self::Unknown,
+        }
+    }
+
+    fn has_lost(self, opened: Self) -> bool {
+        match (self, opened) {
+            (Self::Missing, _) => true,
+            (Self::Inode(now), Self::Inode(before)) => now != before,
+            _ => false,
+        }
+    }
 }
 
 /// The connection manager of one database.
@@ -346,12 +378,17 @@ impl Manager {
         }
     }
 
-    /// Probes the database until it must be reopened, because it is refused or its DSN leads to another copy.
-    /// Returns the next handle.
+    /// Probes the database until it must be reopened, because it is refused, its file is gone, or its DSN
+    /// leads to another copy. Returns the next handle.
     async fn monitor(&self, mut current: Opened) -> Option<Opened> {
         let mut candidate = None;
         let mut saved = None;
+        let mut file = FileState::of(&current.database);
         loop {
+            if FileState::of(&current.database).has_lost(file) {
+                self.await_file(&current).await;
+                return self.handle(current.dsn, None).ok();
+            }
             self.save_dsn(&current, &mut saved).await;
             self.databases.resize_pool(&current.database);
             let requested = self.databases.need_probe.notified();
@@ -374,6 +411,7 @@ impl Manager {
                     self.databases.store().insert(opened.database.clone());
                     tracing::info!(database = %self.name, "database reopened");
                     current = opened;
+                    file = FileState::of(&current.database);
                 }
                 Some((Replacement::Copy, opened)) => {
                     let error = StoreError::ServerChanged {
@@ -384,6 +422,30 @@ impl Manager {
                     return Some(opened);
                 }
                 None => {}
+            }
+        }
+    }
+
+    /// Closes a database whose file is gone, and waits for a file or another DSN. Opening it would create an
+    /// empty file, and delete a write-ahead log that was left behind.
+    #[crate::boxed]
+    async fn await_file(&self, gone: &Opened) {
+        self.databases.store().remove(&self.name);
+        close_later(gone.database.clone());
+        let observed = format!(
+            "database {}: {} was moved, deleted or replaced",
+            self.name,
+            gone.database.place()
+        );
+        loop {
+            let report = Report::new(&causes::DATABASE_FILE_GONE, observed.as_str());
+            self.databases
+                .record_failure(&self.name, report, Evidence::Certain);
+            tokio::time::sleep(self.retry_interval).await;
+            if FileState::of(&gone.database) != FileState::Missing
+                || self.read_dsn().is_ok_and(|dsn| dsn != gone.dsn)
+            {
+                return;
             }
         }
     }

@@ -772,4 +772,14 @@ causes! {
         remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB; or set acceptCommitLoss: true in its entry of spec.databases",
         severity: Stays,
     }
+
+    DATABASE_FILE_GONE = "TIM-S255" {
+        name: "database_file_gone",
+        reason: "DatabaseFileGone",
+        what: "The file of an open SQLite database is gone.",
+        why: "It was moved, deleted or replaced while the node was running.",
+        meaning: "The node has closed the database, and opens it again once a file is there. Other databases keep serving.",
+        remedy: "put the file back, after its -wal file; if it is lost, run tim refill CLUSTER DATABASE --from BACKUPS",
+        severity: Stays,
+    }
 }

@@ -198,6 +198,22 @@ async fn lost_database_is_refilled_after_a_split_and_a_rotation_while_the_other_
 }
 
 #[tim_macros::scenario]
+async fn moved_file_is_closed_until_it_is_put_back() {
+    let cluster = TestCluster::start(1, &["d0"]).await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    send(&cluster, 0, &bob, "kept").await;
+    let original = file(&cluster, "d0");
+    let moved = cluster.directory.path().join("moved");
+    std::fs::rename(&original, &moved).unwrap();
+    cluster.until_text(0, "/status", "TIM-S255").await;
+    assert!(!original.exists());
+    std::fs::rename(&moved, &original).unwrap();
+    let is_open = |status: &Value| status["databases"][0]["cause"].is_null();
+    cluster.until_status(0, "the reopening", is_open).await;
+    assert_eq!(send(&cluster, 0, &bob, "new").await, ["new", "kept"]);
+}
+
+#[tim_macros::scenario]
 async fn lost_target_of_a_move_leaves_the_range_to_its_source_which_has_the_newer_rows() {
     let site = Box::pin(site(TestCluster::prepare(1, &["d0", "d1"]))).await;
     let cluster = &site.cluster;
