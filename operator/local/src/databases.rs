@@ -1,11 +1,13 @@
 //! Resolves the databases of a local cluster.
 
 use crate::directory::{ClusterDirectory, FOLDER};
-use crate::file::{FileError, Readers, create_folder, read_optional, remove_file, write_if_changed};
+use crate::file::{
+    FileError, Readers, create_folder, read_optional, remove_file, write_atomically, write_if_changed,
+};
 use crate::objects::{ObjectError, ObjectStore};
 use k8s_openapi::api::core::v1::Secret;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tim_crds::TimCluster;
 use tim_plan::databases::{Usage, parse_list, render_list};
 use tim_plan::names::ONLY_DATABASE;
@@ -138,6 +140,23 @@ pub fn write(
         remove_file(&directory.dsn().join(name))?;
     }
     Ok(resolved.into_iter().map(|(place, _)| place).collect())
+}
+
+/// Creates an empty database in the place of a missing file, for a refill. A write-ahead log that was left
+/// behind gets the suffix `.lost`, because SQLite would delete it with the missing file's last commits.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn replace_missing_file(file: &Path) -> Result<(), FileError> {
+    if file.exists() {
+        return Ok(());
+    }
+    let log = file.with_extension("db-wal");
+    if log.exists() {
+        std::fs::rename(&log, file.with_extension("db-wal.lost")).map_err(FileError::at(&log))?;
+    }
+    remove_file(&file.with_extension("db-shm"))?;
+    write_atomically(file, b"", Readers::Owner)
 }
 
 /// Returns a database that was removed from the spec, with its last DSN.
@@ -359,6 +378,22 @@ mod tests {
         assert_eq!(read("d2"), None);
         assert_eq!(as_observed(&places)["d2"], Dsn::KeyMissing);
         assert_eq!(as_observed(&places)["d3"], Dsn::SecretMissing);
+    }
+
+    #[test]
+    fn only_a_missing_file_is_replaced_and_its_log_is_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        for name in ["d0.db", "d1.db-wal"] {
+            std::fs::write(path(name), "rows").unwrap();
+        }
+        replace_missing_file(&path("d0.db")).unwrap();
+        replace_missing_file(&path("d1.db")).unwrap();
+        let read = |name: &str| std::fs::read_to_string(path(name)).unwrap();
+        assert_eq!(
+            ["d0.db", "d1.db", "d1.db-wal.lost"].map(read),
+            ["rows", "", "rows"]
+        );
     }
 
     #[test]

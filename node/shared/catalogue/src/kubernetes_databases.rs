@@ -9,7 +9,7 @@ causes! {
         what: "A managed database that may hold data no longer exists.",
         why: "Its object or its file was deleted, or was left out when the namespace was restored.",
         meaning: "Its slots are unavailable. The operator creates no empty replacement by itself.",
-        remedy: "restore it under the same name and with the label timcluster.io/cluster-id, or run kubectl tim refill CLUSTER DATABASE",
+        remedy: "restore it as the message describes, or fill a new one from a backup with tim refill",
         severity: Stays,
     }
 

@@ -19,6 +19,7 @@ use tim_crds::cluster::{ClusterPhase, Database, SecretKey, StorageKeyStatus, Tim
 use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_local::control::Controls;
+use tim_local::databases::Location;
 use tim_local::directory::LocalDirectory;
 use tim_local::documents::{add_split_database, remove_split_database, split_databases};
 use tim_local::lock::SupervisorLock;
@@ -87,6 +88,15 @@ impl LocalTarget {
             .cluster(cluster)
             .data()
             .join(format!("{database}.db"))
+    }
+
+    /// Returns the path of a database's SQLite file if that is missing.
+    pub(crate) async fn missing_file(&self, cluster: &str, database: &str) -> Outcome<Option<PathBuf>> {
+        let seen = self.view(cluster).await?;
+        Ok(seen.places.iter().find_map(|place| match &place.location {
+            Location::File(path) if place.name == database && !path.exists() => Some(path.clone()),
+            _ => None,
+        }))
     }
 
     /// Removes a database that a command added from the spec.

@@ -6,13 +6,15 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::quantity::count;
 use crate::question::confirm;
-use crate::target::{KubernetesTarget, means_kubernetes};
+use crate::target::{KubernetesTarget, LocalTarget, means_kubernetes};
 use crate::terminal::{Terminal, sanitize};
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::{Report, command_line, storage};
+use tim_local::databases::replace_missing_file;
 use tokio::time::Instant;
 
 const PATH: &str = "/cluster/refill";
@@ -37,6 +39,13 @@ struct Problem {
     code: String,
     detail: String,
     remedy: String,
+}
+
+/// A database that must be created again before its refill.
+enum Missing {
+    /// A managed database of this namespace.
+    Object(Box<KubernetesTarget>),
+    File(PathBuf),
 }
 
 impl Progress {
@@ -78,7 +87,13 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RefillArgumen
             ));
             return Ok(Exit::Done);
         }
-        Some(target) => {
+        Some(Missing::File(file)) => {
+            terminal.message(format!("{cluster}: {database} is missing, and is created again."));
+            Box::pin(await_closing(terminal, global, &endpoint, &request, &file)).await?;
+            replace_missing_file(&file).map_err(|error| Failure::unexpected(&error))?;
+            Box::pin(plan_once_started(terminal, global, &endpoint, &request)).await?
+        }
+        Some(Missing::Object(target)) => {
             Box::pin(target.request_recreation(cluster, database)).await?;
             terminal.message(format!(
                 "{cluster}: {database} is missing. Waiting for the operator to create it again."
@@ -110,16 +125,50 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RefillArgumen
     Ok(Exit::Done)
 }
 
-/// Returns the namespace if the database is a managed one whose object is gone. Local nodes need no file.
-async fn missing_from(global: &Global, arguments: &RefillArguments) -> Outcome<Option<KubernetesTarget>> {
+/// Returns what is gone: the object of a managed database, or a file of a local cluster.
+async fn missing_from(global: &Global, arguments: &RefillArguments) -> Outcome<Option<Missing>> {
     if !means_kubernetes(global, global.is_plugin) {
-        return Ok(None);
+        let target = LocalTarget::open(global)?;
+        let file = target
+            .missing_file(&arguments.cluster, &arguments.database)
+            .await?;
+        return Ok(file.map(Missing::File));
     }
     let target = KubernetesTarget::open(global).await?;
     let is_missing = target
         .lacks_database(&arguments.cluster, &arguments.database)
         .await?;
-    Ok(is_missing.then_some(target))
+    Ok(is_missing.then(|| Missing::Object(Box::new(target))))
+}
+
+/// Returns whether the node cannot use the database or its DSN yet.
+fn is_unopened(failure: &Failure) -> bool {
+    [storage::REFILL_REFUSED.code, storage::SECRET_MISSING.code].contains(&failure.code())
+}
+
+/// Waits until the node has closed a missing file. Until then it responds that the database is not lost.
+async fn await_closing(
+    terminal: &Terminal,
+    global: &Global,
+    endpoint: &Endpoint,
+    request: &Value,
+    file: &Path,
+) -> Outcome<()> {
+    let started = Instant::now();
+    while !file.exists() {
+        match post(terminal, endpoint, request).await {
+            Err(failure) if is_unopened(&failure) => break,
+            Err(failure) => return Err(failure),
+            Ok(_) if started.elapsed() >= global.timeout.unwrap_or(START_MAX) => {
+                let observed = "the node still uses the missing file";
+                return Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
+                    .remedy("restart the cluster, then run the command again")
+                    .exit(Exit::TimedOut));
+            }
+            Ok(_) => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+    Ok(())
 }
 
 /// The node refuses until the new database responds, and no peer counts on the earlier one.
@@ -132,10 +181,10 @@ async fn plan_once_started(
     let started = Instant::now();
     loop {
         match post(terminal, endpoint, request).await {
-            Err(failure) if failure.code() == storage::REFILL_REFUSED.code => {
+            Err(failure) if is_unopened(&failure) => {
                 if started.elapsed() >= global.timeout.unwrap_or(START_MAX) {
                     return Err(failure
-                        .remedy("check the TimCluster's status.databases, then run the command again")
+                        .remedy("check the database in tim status, then run the command again")
                         .exit(Exit::TimedOut));
                 }
             }

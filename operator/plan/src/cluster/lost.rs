@@ -23,14 +23,21 @@ fn databases(observed: &Observed) -> Vec<&DatabaseCause> {
     lost
 }
 
-fn remedy(observed: &Observed, database: &str) -> String {
-    let program = if observed.shared_disk {
-        "tim"
-    } else {
-        "kubectl tim"
-    };
+/// A local cluster has no place for backups, so its command must name one.
+pub(super) fn refill_command(observed: &Observed, database: &str) -> String {
     let cluster = observed.cluster.metadata.name.as_deref().unwrap_or_default();
-    format!("unless its DSN is wrong, run {program} refill {cluster} {database}")
+    if observed.shared_disk {
+        format!("tim refill {cluster} {database} --from BACKUPS")
+    } else {
+        format!("kubectl tim refill {cluster} {database}")
+    }
+}
+
+fn remedy(observed: &Observed, database: &str) -> String {
+    format!(
+        "unless its DSN is wrong, run {}",
+        refill_command(observed, database)
+    )
 }
 
 pub(super) fn problems(observed: &Observed) -> Vec<Problem> {

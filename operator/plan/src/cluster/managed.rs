@@ -283,13 +283,12 @@ impl Facts<'_> {
                 ),
             )),
             Presence::Missing if database.weight.is_none() || self.usage.is_unused(&database.name) => None,
-            Presence::Missing if self.observed.shared_disk => Some(
-                Report::new(
-                    &DATABASE_MISSING,
-                    format!("{object} is missing, and may have held data"),
-                )
-                .with_remedy("put the file back, or create an empty one and run tim refill CLUSTER DATABASE"),
-            ),
+            Presence::Missing if self.observed.shared_disk => {
+                let refill = lost::refill_command(self.observed, &database.name);
+                let observed =
+                    format!("{object} is missing, and may have held data; put it back, or run {refill}");
+                Some(Report::new(&DATABASE_MISSING, observed))
+            }
             Presence::Missing => {
                 let mut observed =
                     format!("{object} is missing, and may have held data; restore it with {label}");

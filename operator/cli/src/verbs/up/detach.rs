@@ -10,7 +10,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::process::Child;
 use std::time::Duration;
-use tim_catalogue::command_line;
+use tim_catalogue::{Cause, command_line, kubernetes_databases, storage};
 use tim_local::file::{create_folder, remove_file};
 use tim_local::process::start_detached;
 
@@ -31,6 +31,9 @@ pub(super) async fn run(start: &Start<'_>, global: &Global) -> Outcome {
                 start.show_block().await?;
                 return Ok(Exit::Done);
             }
+        }
+        if let Some(failure) = background.lacks_database(&start.cluster) {
+            return Err(failure);
         }
         match ended {
             Some(Ok(Exit::Done)) => return Err(background.failure("was stopped")),
@@ -53,6 +56,8 @@ pub(super) struct Background {
     log: PathBuf,
     /// Bytes of the log that have been returned.
     offset: u64,
+    /// The cause with which it has reported a missing or lost database.
+    loss: Option<&'static Cause>,
 }
 
 impl Background {
@@ -69,6 +74,7 @@ impl Background {
             child: child.map_err(|error| Failure::unexpected(&error))?,
             log,
             offset: 0,
+            loss: None,
         })
     }
 
@@ -84,6 +90,17 @@ impl Background {
             .into_iter()
             .find(|exit| Some(exit.code().into()) == status.code());
         Some(known.ok_or_else(|| self.failure(&format!("exited with {status}"))))
+    }
+
+    /// Returns a failure if the cluster cannot become ready without an administrator.
+    pub(super) fn lacks_database(&self, cluster: &str) -> Option<Failure> {
+        let observed = format!("{cluster} lacks a database, and keeps running in the background without it");
+        let remedy = format!("bring the database back, or run tim refill {cluster} DATABASE --from BACKUPS");
+        Some(
+            Failure::new(self.loss?, observed)
+                .remedy(remedy)
+                .exit(Exit::Unhealthy),
+        )
     }
 
     fn failure(&self, what: &str) -> Failure {
@@ -103,8 +120,22 @@ impl Background {
         }
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         self.offset += u64::try_from(whole).unwrap_or(0);
+        self.loss = self
+            .loss
+            .or_else(|| text[..whole].lines().find_map(reported_loss));
         text[..whole].lines().map(str::to_owned).collect()
     }
+}
+
+/// A line that reports a problem begins with the time and the code.
+fn reported_loss(line: &str) -> Option<&'static Cause> {
+    let (time, text) = line.split_once("  ")?;
+    let cause = tim_catalogue::find(text.split(' ').next()?)?;
+    let losses = [
+        kubernetes_databases::DATABASE_MISSING.code,
+        storage::DATABASE_EMPTY.code,
+    ];
+    (time.contains(':') && losses.contains(&cause.code)).then_some(cause)
 }
 
 fn arguments(start: &Start<'_>, global: &Global, fresh: bool) -> Vec<String> {

@@ -149,6 +149,13 @@ impl Group<'_> {
                     is_starting = false;
                 }
             }
+            let lacks_database = self
+                .members
+                .iter()
+                .find_map(|member| member.background.lacks_database(&member.name));
+            if let Some(failure) = lacks_database.filter(|_| is_starting && self.start.arguments.detach) {
+                return Err(failure);
+            }
             let waiting = self.members.iter().find(|member| !member.is_ready);
             match waiting.filter(|_| is_starting) {
                 Some(member) if self.start.arguments.detach && Instant::now() >= deadline => {

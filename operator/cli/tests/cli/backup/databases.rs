@@ -1,7 +1,7 @@
 //! Managed databases that a restore adds, and a lost one that is refilled.
 
 use super::{fails, manifest, succeeds};
-use crate::common::{Place, Running, await_that, ensure_node_program};
+use crate::common::{Place, await_that, ensure_node_program};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -88,23 +88,10 @@ fn take_a_damaged_backup(place: &Place) {
     }
 }
 
-/// Starts the cluster without its second database, and follows the advice until that is empty.
-fn lose_a_database(place: &Place) -> Running {
+fn remove_the_second_database(place: &Place) {
     for extension in ["db", "db-wal", "db-shm"] {
         let _ = std::fs::remove_file(file(place, 2, extension));
     }
-    let up = place.start(&["up", "chat.yaml"]);
-    await_that("the advice on the missing file", || {
-        let told = up.output() + &up.errors();
-        Vec::from_iter(told.split_whitespace())
-            .join(" ")
-            .contains("create an empty one")
-    });
-    std::fs::write(file(place, 2, "db"), "").unwrap();
-    place.await_status("a lost database", |status| {
-        status["nodes"][0]["state"] == "serving" && status["partitions"][1]["state"] == "lost"
-    });
-    up
 }
 
 #[test]
@@ -114,10 +101,17 @@ fn lost_file_is_refilled_and_an_intact_one_is_left_alone() {
     let before = accounts(&place);
     assert!(before.len() == 2 && !before.contains(&0), "{before:?}");
     take_a_damaged_backup(&place);
-    let mut up = lose_a_database(&place);
+    remove_the_second_database(&place);
+    fails(&place, "up chat.yaml --detach --timeout=1h", 3, "tim refill chat");
+    place.await_status("a serving node", |status| {
+        status["nodes"][0]["state"] == "serving"
+    });
 
     assert!(succeeds(&place, "refill chat db-1 --from backups").contains("is not lost"));
     fails(&place, "refill chat db-2", 1, "TIM-S229");
+    place.await_status("a lost database", |status| {
+        status["partitions"][1]["state"] == "lost"
+    });
     fails(&place, "refill chat db-2 --accept-loss", 5, "confirmation");
     fails(&place, "refill chat db-2 --from damaged", 1, "TIM-S154");
     let refill = "refill chat db-2 --from backups";
@@ -129,7 +123,18 @@ fn lost_file_is_refilled_and_an_intact_one_is_left_alone() {
     succeeds(&place, "acknowledge chat --yes --timeout=1h");
     place.await_healthy(1);
     assert!(succeeds(&place, refill).contains("is not lost"));
-    up.signal("-TERM");
-    up.await_end();
+    succeeds(&place, "down");
+    assert_eq!(accounts(&place), before);
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn file_that_is_removed_under_a_running_node_is_refilled_at_once() {
+    let place = backed_up(2);
+    let before = accounts(&place);
+    succeeds(&place, "up chat.yaml --detach");
+    remove_the_second_database(&place);
+    assert!(succeeds(&place, "refill chat db-2 --from backups").contains("db-2 is refilled"));
+    succeeds(&place, "down");
     assert_eq!(accounts(&place), before);
 }
