@@ -19,7 +19,7 @@ causes! {
         what: "A DSN Secret, or the key within it, does not exist.",
         why: "The Secret has not been applied, or its name or key is different.",
         meaning: "The cluster starts as soon as the Secret is available. No data is lost.",
-        remedy: "apply the Secret with the name and key given in databases[].dsnSecretRef",
+        remedy: "apply the Secret with the name and key given in databases[].dsnSecretRef; for a missing managed database, follow TIM-K170 instead",
         severity: Retried,
     }
 

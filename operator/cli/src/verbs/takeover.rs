@@ -91,7 +91,6 @@ mod tests {
                 code: node::RESTORED_COPY.code.into(),
                 ..Advice::default()
             }],
-            ..SecurityStatus::default()
         });
         assert_eq!(node_of_a_copy(&observation), Some(name));
     }

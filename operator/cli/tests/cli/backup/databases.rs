@@ -102,7 +102,7 @@ fn lost_file_is_refilled_and_an_intact_one_is_left_alone() {
     assert!(before.len() == 2 && !before.contains(&0), "{before:?}");
     take_a_damaged_backup(&place);
     remove_the_second_database(&place);
-    fails(&place, "up chat.yaml --detach --timeout=1h", 3, "tim refill chat");
+    fails(&place, "up chat.yaml --detach --timeout=1h", 3, "TIM-K170");
     place.await_status("a serving node", |status| {
         status["nodes"][0]["state"] == "serving"
     });
