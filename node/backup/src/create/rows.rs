@@ -159,6 +159,10 @@ impl Pass<'_> {
                 view.database().name()
             );
         }
+        for duplicate in view.find_duplicates().await.map_err(failed)? {
+            self.state.lock().await.inconsistencies += 1;
+            tracing::warn!(code = storage::UNIQUE_INDEX_VIOLATED.code, "{duplicate}");
+        }
         view.close().await;
         Ok(())
     }

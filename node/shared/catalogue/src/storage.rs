@@ -387,8 +387,8 @@ causes! {
         name: "backup_lacks_data",
         reason: "BackupLacksData",
         what: "The backup lacks data that the cluster had already lost.",
-        why: "A database was lost, files were missing from the attachment store, files or rows did not decrypt, conversations disagreed with their messages, or a table had no primary key. The log of the backup names the first ones.",
-        meaning: "The backup is kept and restores everything else. An earlier backup may still have the data.",
+        why: "A database was lost, files were missing from the attachment store, files or rows did not decrypt, conversations disagreed with their messages, or a table had lost a key or a unique index. The log of the backup names the first ones.",
+        meaning: "The backup is kept and restores everything else, unless its log has TIM-S251. An earlier backup may still have the data.",
         remedy: "keep the earlier backups; put back what the log names, or give rows up with tim repair; then back up again",
         severity: Stays,
     }
@@ -770,6 +770,16 @@ causes! {
         why: "A setting of the server turns the flush of its log off, and a session cannot override it.",
         meaning: "The database gets no further slots. It serves those that it has, but a crash of the server or its machine can lose acknowledged messages.",
         remedy: "set fsync = on in PostgreSQL, or innodb_flush_log_at_trx_commit = 1 and sync_binlog = 1 in MySQL and MariaDB; or set acceptCommitLoss: true in its entry of spec.databases",
+        severity: Stays,
+    }
+
+    UNIQUE_INDEX_VIOLATED = "TIM-S251" {
+        name: "unique_index_violated",
+        reason: "UniqueIndexViolated",
+        what: "A table has lost a unique index, and has rows that the index would refuse.",
+        why: "The index was dropped, or a tool has copied the table without it.",
+        meaning: "A backup completes, and counts the index as one damaged row. Its restore fails.",
+        remedy: "keep the earlier backups; delete all but the first of those rows, create the index again, run tim repair, and back up again",
         severity: Stays,
     }
 

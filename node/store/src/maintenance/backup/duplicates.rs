@@ -1,10 +1,13 @@
 //! Tables that have lost their primary key, and may therefore hold several rows for one key.
 //!
 //! A backup reports such a table. A restore keeps the row with the highest version.
+//!
+//! A backup also reports the duplicates that a lost secondary index has admitted, which no restore accepts.
 
 use std::cmp::Reverse;
 
 use tim_catalogue::{Report, storage};
+use tim_core::id::Slot;
 
 use super::progress::{Checksum, Subject, restore_progress};
 use super::restore::{Change, Writer, report};
@@ -20,6 +23,8 @@ use crate::sql::transaction::{Transaction, summary};
 
 /// Attempts to merge a batch. One fails if another stream inserts one of its keys meanwhile.
 pub(super) const MERGES_MAX: usize = 8;
+/// The slots that one statement searches for duplicates, so that it ends within the timeout.
+const SEARCHED_SLOTS: u32 = 4_096;
 
 fn version(row: &[Cell]) -> i64 {
     row.last().map_or(0, Cell::as_number)
@@ -56,6 +61,92 @@ impl View {
         let mut tables = MOVING.to_vec();
         tables.retain(|table| !keyed.iter().any(|name| name == table.name));
         Ok(tables)
+    }
+
+    /// Describes the first duplicate of each secondary unique index that has one. It reads a table only if
+    /// such an index is missing, and omits the [tables without a key](Self::tables_without_key).
+    #[tim_macros::boxed]
+    pub async fn find_duplicates(&self) -> Result<Vec<String>, StoreError> {
+        let present = self.unique_indexes().await?;
+        let keyless = self.tables_without_key();
+        let mut found = Vec::new();
+        for table in MOVING {
+            for index in table.unique {
+                // An online migration appends to the name of an index that it replaces.
+                let is_present = present
+                    .iter()
+                    .any(|(of, name)| of == table.name && name.starts_with(index.name));
+                if is_present || keyless.contains(&table.name) {
+                    continue;
+                }
+                if let Some(Slot(slot)) = self.first_duplicate(table, index.columns).await? {
+                    found.push(format!(
+                        "{} in database {} lacks the index {}, and has rows with the same ({}) in slot {slot}",
+                        table.name,
+                        self.database().name(),
+                        index.name,
+                        index.columns.join(", ")
+                    ));
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Returns the table and the name of each valid unique index.
+    #[tim_macros::boxed]
+    async fn unique_indexes(&self) -> Result<Vec<(String, String)>, StoreError> {
+        let text = match self.transaction.engine() {
+            Engine::Sqlite => "SELECT m.name, i.name FROM sqlite_master m, pragma_index_list(m.name) i \
+                 WHERE m.type = 'table' AND m.name LIKE 'tim%' AND i.\"unique\""
+                .to_owned(),
+            Engine::MySql => "SELECT DISTINCT CAST(table_name AS CHAR), CAST(index_name AS CHAR) \
+                 FROM information_schema.statistics WHERE table_schema = DATABASE() AND non_unique = 0"
+                .to_owned(),
+            Engine::Postgres => format!(
+                "SELECT name, relname::text FROM unnest('{{{}}}'::text[]) name, pg_catalog.pg_index, pg_catalog.pg_class c \
+                 WHERE indrelid = to_regclass(name) AND c.oid = indexrelid AND indisunique AND indisvalid",
+                MOVING.map(|table| table.name).join(",")
+            ),
+        };
+        let rows = self
+            .transaction
+            .rows_unexplained(summary("SELECT", ""), &text, Vec::new())
+            .await?;
+        self.database().decode_all(&rows)
+    }
+
+    /// Returns a served slot in which two rows agree in `columns`. These determine the slot, or include it.
+    /// It ignores the condition of a partial index, as MySQL does.
+    #[tim_macros::boxed]
+    async fn first_duplicate(
+        &self,
+        table: &'static Table,
+        columns: &'static [&'static str],
+    ) -> Result<Option<Slot>, StoreError> {
+        let text = format!(
+            "SELECT slot FROM {} WHERE slot >= ? AND slot < ? AND {} IS NOT NULL \
+             GROUP BY slot, {} HAVING COUNT(*) > 1 LIMIT 1",
+            table.name,
+            columns.join(" IS NOT NULL AND "),
+            columns.join(", ")
+        );
+        for range in &self.ranges {
+            for from in (range.from.0..range.until.0).step_by(SEARCHED_SLOTS as usize) {
+                let part = SlotRange {
+                    from: Slot(from),
+                    until: Slot(range.until.0.min(from + SEARCHED_SLOTS)),
+                };
+                let found: Option<Slot> = self
+                    .transaction
+                    .first(table.select(), &text, part.values())
+                    .await?;
+                if found.is_some() {
+                    return Ok(found);
+                }
+            }
+        }
+        Ok(None)
     }
 
     /// Reads the next rows in key order, with only the newest for each key. A position could not lie between

@@ -1,12 +1,14 @@
-//! Tables that have lost their primary key.
+//! Tables that have lost their primary key or a unique index.
 
 use super::*;
+use crate::support::Pair;
 
 const TOKENS: i16 = 2;
 
 on_every_engine!(
     table_without_its_primary_key_is_reported_and_restores_its_newest_rows,
-    restore_keeps_the_newest_row_of_a_key_in_any_batch
+    restore_keeps_the_newest_row_of_a_key_in_any_batch,
+    missing_unique_index_is_reported_only_with_a_duplicate
 );
 
 async fn keyless_tables(store: &Store) -> Vec<&'static str> {
@@ -73,4 +75,32 @@ async fn restore_keeps_the_newest_row_of_a_key_in_any_batch(engine: Engine) {
     }
     writer.commit().await.unwrap();
     assert_eq!(target.0[0].sum("version", "tim_token").await, "8");
+}
+
+async fn duplicates(store: &Store) -> Vec<String> {
+    let view = backup::snapshot(store).await.unwrap().0.views.remove(0);
+    let found = view.find_duplicates().await.unwrap();
+    view.close().await;
+    found
+}
+
+async fn missing_unique_index_is_reported_only_with_a_duplicate(engine: Engine) {
+    let source = Databases::new(engine, 1).await;
+    let store = source.found().await;
+    let database = store.database(&database_name("d0")).unwrap();
+    Pair::new("alice", "bob").befriend(&database).await;
+    let mut raw = Raw::open(&source.0[0]).await;
+    let table = if engine == Engine::MariaDb {
+        " ON tim_message"
+    } else {
+        ""
+    };
+    for index in ["tim_message_key", "tim_message_client"] {
+        raw.run(&format!("DROP INDEX {index}{table}")).await;
+    }
+    assert!(duplicates(&store).await.is_empty());
+    raw.run("UPDATE tim_message SET message = conversation").await;
+    let found = duplicates(&store).await;
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].contains("lacks the index tim_message_key,"), "{found:?}");
 }
