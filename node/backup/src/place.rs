@@ -12,6 +12,7 @@ use std::io::ErrorKind;
 use tim_backup_format::{Cipher, Error, Inventory, Manifest, ManifestFile, Object, RunId, segment};
 use tim_blobs::Retries;
 use tim_catalogue::{Report, storage};
+use tim_store::repartition::leaves_reserve;
 
 pub(crate) const CHECKPOINT: &str = ".checkpoint-";
 const SHARED: &str = ".shared";
@@ -147,6 +148,20 @@ impl Place {
     pub(crate) async fn segment(&self, name: &str) -> Result<Vec<u8>, Report> {
         let bytes = self.read(name, segment::BYTES_MAX).await?;
         bytes.ok_or_else(|| self.invalid(name, Error::Damaged("it is missing")))
+    }
+
+    /// Fails if a segment would take the last space of a directory's disk, which may serve chat.
+    #[crate::boxed]
+    pub(crate) async fn admit(&self, bytes: u64) -> Result<(), Report> {
+        if let Some(directory) = &self.objects.directory
+            && !leaves_reserve(directory, bytes).await
+        {
+            let report = self
+                .objects
+                .failed("the disk is nearly full, and its last 64 MiB are left to chat");
+            return Err(report.with_remedy("free space on that disk, or back up to another one; then retry"));
+        }
+        Ok(())
     }
 
     pub(crate) async fn put(&self, name: &str, payload: PutPayload) -> Result<(), Report> {

@@ -91,6 +91,7 @@ impl ObjectWriter {
         let encrypted =
             compute(move || cipher.encrypt(&object.name(part), object.counter(part), plain)).await?;
         let encrypted = encrypted.map_err(|error| self.pool.invalid(object, error))?;
+        self.pool.place.admit(encrypted.len() as u64).await?;
         self.pool.place.put(&object.name(part), encrypted.into()).await
     }
 }

@@ -3,9 +3,11 @@
 use super::records::conflict;
 use super::{Attachments, UploadBody};
 use crate::error::{AttachmentError, Error};
+use tim_catalogue::storage::SPACE_LEFT_TO_CHAT;
 use tim_core::id::{AccountId, ContentHash, ConversationId, MessageKey};
 use tim_node_runtime::clock;
 use tim_store::attachment::{Attachment, AttachmentState, MessageState, Quota, Replication};
+use tim_store::repartition::leaves_reserve;
 
 const UNLIMITED: Quota = Quota {
     bytes: u64::MAX,
@@ -51,6 +53,11 @@ impl Attachments {
             if !self.delete(earlier).await? {
                 return Err(conflict());
             }
+        }
+        let config = self.config();
+        if !config.s3.is_enabled() && !leaves_reserve(&config.directory, size).await {
+            let detail = "attachments.directory is short of disk space, which is left to chat";
+            return Err(Error::Unavailable(&SPACE_LEFT_TO_CHAT, detail.to_owned()));
         }
         let attachment = Attachment {
             owner: file.sender,

@@ -747,9 +747,9 @@ causes! {
         name: "space_left_to_chat",
         reason: "SpaceLeftToChat",
         what: "A job that writes in bulk waits for disk space.",
-        why: "The database's disk has no room for the job beside the reserve for chat, which is 64 MiB to 1 GiB.",
+        why: "The disk of a database, or of the attachments, has no room for the job beside the reserve for chat, which is 64 MiB to 1 GiB.",
         meaning: "Chat can use the remaining space. The job keeps its progress, and continues within ten minutes once there is room. An import must be run again.",
-        remedy: "enlarge the database's disk, free space on it, or move a part of its data with tim split",
+        remedy: "enlarge that disk, free space on it, or move a part of a database with tim split",
         severity: Stays,
     }
 

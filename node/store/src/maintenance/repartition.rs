@@ -59,7 +59,7 @@ pub use cutover::reopen_closing;
 pub use deletions::has_uncopied_deletions;
 pub use open::finish_move;
 pub use recovery::{highest_term, raise_terms, reconcile};
-pub use reserve::{Reserve, release_leftover_reserve};
+pub use reserve::{Reserve, leaves_reserve, release_leftover_reserve};
 pub(crate) use rewind::abort_repartitions_in;
 pub use rewind::{
     FenceRepair, abort_repartitions, clean_leftover, current_fences, is_discarded, leftovers, repair_fence,

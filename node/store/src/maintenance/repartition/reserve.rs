@@ -7,6 +7,7 @@
 
 mod table;
 
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -35,6 +36,25 @@ const GROW: &str = "INSERT INTO space_reserve SELECT repeat('x', 1000) FROM gene
 /// This skips the pages that are already frozen.
 const FREEZE: &str = "VACUUM (FREEZE, TRUNCATE off) space_reserve";
 
+/// Returns whether `bytes` fit beside the smallest reserve, if the disk of `path` reports its size.
+fn fits(path: &Path, bytes: u64) -> Option<bool> {
+    let disk = rustix::fs::statvfs(path).ok().filter(|disk| disk.f_blocks > 0)?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize) >= BYTES_MIN.saturating_add(bytes))
+}
+
+/// Returns whether a file of `bytes` leaves 64 MiB free on a directory's disk, which a database may share.
+/// The directory need not exist. A disk of unknown size counts as large enough.
+#[tim_macros::boxed]
+pub async fn leaves_reserve(directory: &Path, bytes: u64) -> bool {
+    let directory = directory.to_owned();
+    // A network file system can stall.
+    let checked = tokio::task::spawn_blocking(move || {
+        let existing = directory.ancestors().find(|path| path.exists())?;
+        fits(existing, bytes)
+    });
+    checked.await.ok().flatten().unwrap_or(true)
+}
+
 /// The reserve in one database. On MySQL and MariaDB, it needs [`Self::release`] before it is dropped.
 #[derive(Default)]
 pub struct Reserve {
@@ -61,8 +81,7 @@ impl Reserve {
     pub async fn keep(&mut self, database: &Database) -> Result<bool, StoreError> {
         self.used = Some(Instant::now());
         if let Target::Sqlite(path) = &database.inner.dsn.target
-            && let Ok(disk) = rustix::fs::statvfs(path.as_path())
-            && disk.f_bavail.saturating_mul(disk.f_frsize) < BYTES_MIN
+            && fits(path.as_path(), 0) == Some(false)
         {
             return Err(StoreError::DiskFull {
                 database: database.name().clone(),
@@ -153,4 +172,17 @@ async fn open(database: &Database, limits: Limits) -> Result<Option<Session>, Dr
         return Ok(None);
     };
     Session::open(server, inner.timeline.lineage(database.engine()), limits).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::leaves_reserve;
+
+    #[tokio::test]
+    async fn file_must_fit_on_the_disk_of_a_directory_that_does_not_exist_yet() {
+        let parent = tempfile::tempdir().unwrap();
+        let directory = parent.path().join("backups/monday");
+        assert!(leaves_reserve(&directory, 1).await);
+        assert!(!leaves_reserve(&directory, u64::MAX).await);
+    }
 }
