@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::{
     Report,
-    repartition::{NOT_YIELDING, PAUSE_EXCEEDED, REWOUND, SLOWING_WRITERS},
+    repartition::{CORRUPT_ROW, NOT_YIELDING, PAUSE_EXCEEDED, REWOUND, SLOWING_WRITERS},
 };
 use tim_crds::{
     TimRepartitionStatus, Time,
@@ -201,6 +201,9 @@ fn follow(
         .or(leaderless.filter(|_| !report.phase.is_final()))
         .filter(|_| !observed.repartition.spec.paused);
     let reason = match (&report.cause, unapplied.or(held.as_ref())) {
+        (Some((code, details)), _) if code == CORRUPT_ROW.code => {
+            format!("{code} {details}; {}", CORRUPT_ROW.remedy)
+        }
         (Some((code, details)), _) => format!("{code} {details}"),
         (None, Some(delay)) => delay.condition_message(),
         (None, None) => reason(report) + &backlog(report).unwrap_or_default(),

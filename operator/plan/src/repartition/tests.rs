@@ -568,6 +568,18 @@ fn after_cutover(phase: RepartitionPhase, change: impl FnOnce(&mut OperationRepo
 }
 
 #[test]
+fn failure_at_a_damaged_row_names_the_repair() {
+    let mut observed = observed();
+    observed.known = report(RepartitionPhase::Failed, 0);
+    reported(&mut observed).cause = Some(("TIM-R128".into(), "corrupt row".into()));
+    let reason = phase_reason(&mut observed);
+    assert!(
+        reason.starts_with("TIM-R128 corrupt row; ") && reason.contains("tim repair"),
+        "{reason}"
+    );
+}
+
+#[test]
 fn cleanup_that_waits_for_standbys_is_neither_failed_nor_stalled() {
     let status = after_cutover(RepartitionPhase::Cleaning, |report| {
         report.cause = Some(("TIM-R130".into(), "database d2 has a standby".into()));
