@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use tim_core::withdrawal::SegmentId;
-use tim_store::withdrawals::{Item, Payer};
+use tim_store::withdrawals::{Item, Payer, Withdrawal};
 
 /// A payer that has this much in the copy gets no further record.
 const SHARE_BYTES: u64 = 8 << 20;
 /// How long after an [`Item::Excess`] its payer's records may be missing. The next one is due after half of
 /// that, which allows for differences between the nodes' clocks.
 const EXCESS_MS: i64 = 3_600_000;
+/// The length of a ban that only an administrator ends: 100 years.
+const BAN_MS: i64 = 36_500 * 86_400_000;
 
 #[derive(Default)]
 pub(crate) struct Shares {
@@ -81,6 +83,23 @@ impl Shares {
             .cloned()
             .collect()
     }
+
+    /// Returns the bans for a rewind that was declared at `declared_ms`, each with the time of its excess. An
+    /// account whose new password or keys may be missing must not open with the old ones.
+    pub(crate) fn bans(&self, from_ms: i64, until_ms: i64, declared_ms: i64) -> Vec<(Withdrawal, i64)> {
+        let mut bans = Vec::new();
+        for (payer, at_ms) in self.exceeded(from_ms, until_ms) {
+            if let Payer::Access(account) = payer {
+                let ban = Withdrawal::Block {
+                    account,
+                    until_ms: declared_ms + BAN_MS,
+                    version: declared_ms,
+                };
+                bans.push((ban, at_ms));
+            }
+        }
+        bans
+    }
 }
 
 #[cfg(test)]
@@ -88,7 +107,35 @@ mod tests {
     use super::*;
     use tim_core::id::{AccountId, DeviceClass};
     use tim_core::withdrawal::StreamId;
-    use tim_store::withdrawals::Withdrawal;
+
+    #[test]
+    fn rewind_bans_only_an_account_whose_changes_of_access_may_be_missing() {
+        let account = |name: &str| AccountId::new(name).unwrap();
+        let id = SegmentId {
+            start_ms: 1,
+            stream: StreamId(1),
+        };
+        let from_ms = 2 * EXCESS_MS;
+        let declared_ms = from_ms + 10;
+        let mut shares = Shares::default();
+        for (payer, at_ms) in [
+            (Payer::Access(account("earlier")), 1),
+            (Payer::Access(account("busy")), from_ms - 1),
+            (Payer::Activity(account("talkative")), from_ms),
+            (Payer::Access(account("later")), declared_ms + 2),
+        ] {
+            shares.add(id, at_ms, &Item::Excess(payer), 1);
+        }
+        let ban = Withdrawal::Block {
+            account: account("busy"),
+            until_ms: declared_ms + BAN_MS,
+            version: declared_ms,
+        };
+        assert_eq!(
+            shares.bans(from_ms, declared_ms + 1, declared_ms),
+            [(ban, from_ms - 1)]
+        );
+    }
 
     #[test]
     fn account_beyond_its_share_loses_only_its_own_records() {

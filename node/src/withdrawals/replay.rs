@@ -15,15 +15,13 @@ use tim_core::rewind::{Ledger, Record};
 use tim_core::withdrawal::{ConversationWithdrawal, Gap};
 use tim_node_runtime::health::{Component, Effect};
 use tim_node_service::accounts::deletion::repeat_erasure;
-use tim_store::withdrawals::{self, Item, Payer, Withdrawal};
+use tim_store::withdrawals::{self, Item, Withdrawal};
 use tim_store::{Database, Fence, FenceState, Listed, ListedConversation};
 use tim_telemetry::{Kind, Span};
 use tokio::time::{Instant, timeout};
 
 /// Allows for differences between the nodes' clocks.
 pub(super) const CLOCK_MARGIN_MS: i64 = 600_000;
-/// The length of a ban that only an administrator ends: 100 years.
-const BAN_MS: i64 = 36_500 * 86_400_000;
 /// The slots that are replayed concurrently.
 const LANES: usize = 4;
 /// How long the other nodes get to start, or to be marked as failed, before an absent one is reported.
@@ -263,16 +261,11 @@ async fn read(
                 epoch: fence.epoch,
             }));
         };
-        // An account whose new password or keys may be missing must not open with the old ones.
-        for (payer, at_ms) in segments.shares.exceeded(from_ms, declared_ms + CLOCK_MARGIN_MS) {
-            if let Payer::Access(account) = payer {
-                let ban = Withdrawal::Block {
-                    account,
-                    until_ms: declared_ms + BAN_MS,
-                    version: declared_ms,
-                };
-                add(ban, at_ms);
-            }
+        for (ban, at_ms) in segments
+            .shares
+            .bans(from_ms, declared_ms + CLOCK_MARGIN_MS, declared_ms)
+        {
+            add(ban, at_ms);
         }
         for (id, (_, newest_ms)) in segments.coverage.segments() {
             if *newest_ms < since_ms {

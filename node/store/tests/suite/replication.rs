@@ -4,6 +4,7 @@ mod owed;
 mod removal;
 mod routing;
 pub(crate) mod site;
+mod withdrawn;
 
 use bytes::Bytes;
 use tim_core::border::shipping::{LogRange, Page};

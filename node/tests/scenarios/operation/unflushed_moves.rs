@@ -3,11 +3,14 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use super::lost_commits::RARE_FLUSHES;
+use super::refills::lose;
+use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::repartition::{Control, await_control_group, split_request, start, until, until_phase};
 use crate::support::rewind::{acknowledge, await_scanned};
-use crate::support::{TestCluster, operator, replace_file};
+use crate::support::{TestCluster, eventually, operator, replace_file};
+use serde_json::json;
 use tim_proto::control::v1::{
     Repartition, RepartitionPhase, StartRepartitionRequest, UpdateRepartitionRequest,
 };
@@ -150,4 +153,29 @@ async fn cleanup_begins_once_the_target_has_flushed() {
     it.set("innodb_flush_log_at_timeout = 1");
     until_phase(&mut it.control, "split", RepartitionPhase::Succeeded).await;
     assert_eq!(it.send("new").await, ["new", "old"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "starts processes"]
+async fn server_that_does_not_flush_is_refilled_only_once_that_is_accepted() {
+    let server = Server::start(Kind::MariaDb).unwrap();
+    server
+        .sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
+        .unwrap();
+    let dsn = server.dsn(&server.create_database().unwrap());
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
+    let site = Box::pin(Administered::start_on(cluster, "")).await;
+    Box::pin(lose(&site.cluster, 1)).await;
+    replace_file(&site.cluster.directory.path().join("dsn/d1"), &dsn);
+    let path = "/cluster/refill";
+    let request = json!({"database": "d1", "acceptLoss": true, "dryRun": true});
+    eventually("the refusal", async || {
+        site.api("POST", path, request.clone()).await.1["code"] == "TIM-S248"
+    })
+    .await;
+    site.cluster.accept_commit_loss("d1");
+    eventually("the plan", async || {
+        site.api("POST", path, request.clone()).await.1["state"] == "planned"
+    })
+    .await;
 }
