@@ -118,6 +118,8 @@ def manifest(shape: Shape, dsns: list[str]) -> str:
         "security": {"profile": "compatible"},
         "accounts": {"passwords": {"memory_kib": 64, "iterations": 1}},
         "limits": {"session_requests_per_second": 0, "account_requests_per_second": 0},
+        # Baselines and cached histories stay rows. Only the benchmark `packed` turns this on.
+        "storage": {"pack_after_days": 0},
     }
     for section, keys in shape.config.items():
         config[section] = config.get(section, {}) | keys

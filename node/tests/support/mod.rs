@@ -119,7 +119,7 @@ pub struct TestCluster {
     redis: Option<database::Redis>,
     /// Lines added to `[membership]`.
     pub membership: &'static str,
-    /// Lines added to `[storage]`.
+    /// Lines added to `[storage]`. Packing is off unless they name its key, or the profile is `app`.
     pub storage: &'static str,
     /// Lines added to `[telemetry]`.
     pub telemetry: String,
@@ -445,6 +445,15 @@ impl TestCluster {
         least.unwrap_or_default().to_owned() + &self.passwords
     }
 
+    /// Many scenarios have old messages, and count rows or statements. A comment that names the key selects
+    /// its default.
+    fn storage_lines(&self) -> String {
+        let is_app = self.extra.replace('\'', "\"").contains("profile = \"app\"");
+        let is_chosen = is_app || self.storage.contains("pack_after_days");
+        let off = if is_chosen { "" } else { "pack_after_days = 0\n" };
+        off.to_owned() + self.storage
+    }
+
     fn write_config_for(&self, index: usize, is_released: bool) {
         let root = self.directory.path();
         let node = &self.nodes[index];
@@ -515,7 +524,7 @@ log_filter = "info,tim_node=debug"
             databases = databases.join(", "),
             extra = self.extra,
             membership = self.membership,
-            storage = self.storage,
+            storage = self.storage_lines(),
             telemetry = self.telemetry,
             passwords = self.password_lines(is_released),
             listeners = self.listener_lines(node),

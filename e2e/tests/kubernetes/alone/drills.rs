@@ -147,7 +147,7 @@ impl Site<'_> {
     fn manifest(&self) -> Value {
         let mut spec = json!({
             "replicas": NODES,
-            "config": {"inline": {"sessions": {"per_account_max": 10}}},
+            "config": {"inline": {"sessions": {"per_account_max": 10}, "storage": {"pack_after_days": 0}}},
             "backup": {"s3": self.backups()},
             "attachments": {"s3": bucket(self.proxy, &format!("{:?}/files", self.drill.shape))},
             // Kubernetes rechecks a terminating namespace only after half of its pods' longest grace period.

@@ -90,11 +90,12 @@ impl Place {
     }
 
     /// Creates a directory with the example manifest as `chat.yaml`. It ends with `config.inline`, to which
-    /// tests append keys.
+    /// tests append keys. Packing is off, so that imported history stays rows.
     pub(crate) fn with_example() -> Self {
         let place = Self::empty();
         let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/own-databases.yaml");
-        let inline = "  config:\n    inline:\n      directory: {enabled: true}\n";
+        let inline =
+            "  config:\n    inline:\n      storage: {pack_after_days: 0}\n      directory: {enabled: true}\n";
         let secrets = ["chat-d0", "chat-d1", "chat-d2"].map(sqlite_secret).concat();
         std::fs::write(
             place.file(),
