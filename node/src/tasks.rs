@@ -42,7 +42,7 @@ fn general() -> Vec<Task> {
             .after(|node| may_change_data(&node.service))
             .runs(|node| retention::run(Arc::clone(&node.runtime), Arc::clone(&node.retention_scans))),
         Task::job(Kind::Packing, "Packs old messages into compressed blocks")
-            .only_if(|node| node.config.storage.pack_after_days > 0)
+            .only_if(|node| node.config.storage.pack_after_days != Some(0))
             .after(|node| may_change_data(&node.service))
             .runs(|node| packing::run(Arc::clone(&node.runtime), Arc::clone(&node.packing))),
         Task::job(Kind::RowExpiry, "Deletes expired rows and delivered events")

@@ -63,6 +63,8 @@ fn range(path: &str) -> Option<String> {
     valid.node.cluster_id = "cluster".into();
     valid.listeners.advertise_host = "localhost".into();
     valid.storage.databases = vec!["d0".into()];
+    // An unset key would not show that it is an integer.
+    valid.storage.pack_after_days = Some(0);
     let mut valid = json!(valid);
     for (_, key, value) in ENABLING.iter().filter(|(section, ..)| path.starts_with(section)) {
         *valid.pointer_mut(key)? = json!(value);

@@ -4,6 +4,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::backoff::Backoff;
 use tim_core::duty::Duty;
 use tim_core::id::DatabaseName;
 use tim_node_runtime::Runtime;
@@ -12,7 +13,7 @@ use tim_store::StoreError;
 use tim_store::job::KeyCursor;
 use tim_store::packing::{self, Policy};
 use tim_telemetry::{Counter, Span, attribute, counter, names};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// Each scan rewrites the last block of every conversation that was active at the cutoff time.
 const INTERVAL: Duration = Duration::from_hours(6);
@@ -21,6 +22,13 @@ const PAGE_PAUSE: Duration = Duration::from_millis(20);
 /// a block also takes the node's CPU, and nothing waits for the job.
 const BLOCK_PAUSE_MAX: Duration = Duration::from_secs(1);
 const DAY_NS: i64 = 86_400_000_000_000;
+/// The value of an unset `storage.pack_after_days` in a cluster that packs by default.
+const DEFAULT_DAYS: u32 = 30;
+/// A cluster that does not pack by default checks again, because a database may have been unreachable.
+const RECHECK: Backoff = Backoff {
+    min: Duration::from_secs(10),
+    max: Duration::from_hours(1),
+};
 
 /// The entries that a scan has passed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,24 +59,37 @@ impl Tally {
     }
 }
 
-/// The result of this node's last complete scan of each database.
+/// What the status shows of the job.
 #[derive(Debug, Default)]
-pub struct Tallies(Mutex<BTreeMap<DatabaseName, Tally>>);
+pub struct Tallies {
+    /// The effective `storage.pack_after_days`, once it is known.
+    after_days: Mutex<Option<u32>>,
+    /// The result of this node's last complete scan of each database.
+    scans: Mutex<BTreeMap<DatabaseName, Tally>>,
+}
 
 impl Tallies {
-    /// Returns `None` unless this node has the database's job, and has completed a scan.
+    /// Returns `None` unless this node has the database's job, and has completed a scan or found that
+    /// packing is off by default. In that case nothing is counted.
     pub fn status(&self, runtime: &Runtime, database: &DatabaseName) -> Option<PackedHistory> {
-        let tally = self.0.lock().get(database).copied()?;
+        let after_days = (*self.after_days.lock())?;
+        let tally = if after_days == 0 {
+            Tally::default()
+        } else {
+            self.scans.lock().get(database).copied()?
+        };
         let store = runtime.databases.store();
         let obstacle = if store.topology().is_some() {
             "a cluster with several data centres packs nothing"
+        } else if after_days == 0 {
+            "the first packing needs free disk space; to start it, set storage.pack_after_days"
         } else {
             ""
         };
         runtime.owns(Duty::Packing(database)).then(|| PackedHistory {
             packed: tally.packed,
             unpacked: tally.unpacked,
-            after_days: runtime.config.storage.pack_after_days,
+            after_days,
             obstacle: obstacle.to_owned(),
         })
     }
@@ -77,15 +98,54 @@ impl Tallies {
 struct Packing {
     runtime: Arc<Runtime>,
     tallies: Arc<Tallies>,
+    after_days: u32,
     packed: Counter,
+}
+
+/// Returns the effective `storage.pack_after_days`, or `None` if that needs a database and none responds.
+///
+/// A first packing of existing history needs disk space, so only an administrator starts it. Backups omit the
+/// founding record, so the blocks show that a restored cluster has packed before.
+#[crate::boxed]
+async fn effective_days(runtime: &Runtime) -> Option<u32> {
+    if let Some(days) = runtime.config.storage.pack_after_days {
+        return Some(days);
+    }
+    if !runtime.config.data_center.name.is_empty() {
+        return Some(0);
+    }
+    let databases = &runtime.databases;
+    if databases.has_founding_record().await? {
+        return Some(DEFAULT_DAYS);
+    }
+    for name in databases.migrated() {
+        if databases.error_at(&name).is_none()
+            && let Ok(database) = databases.store().database(&name)
+            && packing::has_blocks(&database).await.unwrap_or(false)
+        {
+            return Some(DEFAULT_DAYS);
+        }
+    }
+    Some(0)
 }
 
 /// Runs until the process ends.
 #[crate::boxed]
 pub async fn run(runtime: Arc<Runtime>, tallies: Arc<Tallies>) {
+    let mut retries = RECHECK.retries();
+    let after_days = loop {
+        if let Some(days) = effective_days(&runtime).await {
+            *tallies.after_days.lock() = Some(days);
+            if days > 0 {
+                break days;
+            }
+        }
+        sleep(retries.next_delay()).await;
+    };
     let job = Packing {
         runtime,
         tallies,
+        after_days,
         packed: counter(&names::HISTORY_PACKED),
     };
     jobs::repeat(&job.runtime, &job, Schedule::per_database(INTERVAL)).await;
@@ -113,7 +173,7 @@ impl Job for Packing {
 impl Packing {
     #[crate::boxed]
     async fn scan(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
-        let age_ns = i64::from(self.runtime.config.storage.pack_after_days) * DAY_NS;
+        let age_ns = i64::from(self.after_days) * DAY_NS;
         let now_ms = self.runtime.databases.expiry_ms(&run.database()).await?;
         let policy = Policy::before(now_ms.saturating_mul(1_000_000).saturating_sub(age_ns));
         loop {
@@ -123,7 +183,7 @@ impl Packing {
             tally.packed += page.packed + packed;
             tally.unpacked += page.unpacked.saturating_sub(packed);
             let Some(next) = page.next else {
-                self.tallies.0.lock().insert(run.database(), tally);
+                self.tallies.scans.lock().insert(run.database(), tally);
                 if page.is_paused {
                     run.repeat_soon();
                 }

@@ -65,7 +65,9 @@ fn collect(prefix: &str, schema: &Value, defaults: &Value, keys: &mut Vec<Key>) 
             collect(&path, property, default, keys);
             continue;
         }
-        let kind = property["type"].as_str().unwrap_or("value");
+        // An optional key has the types `[T, "null"]`.
+        let types = &property["type"];
+        let kind = types.as_str().or_else(|| types[0].as_str()).unwrap_or("value");
         let default = if default.is_null() {
             String::new()
         } else {

@@ -38,8 +38,9 @@ pub struct Storage {
     pub ready_when_read_only: bool,
     /// Days after which messages are packed into compressed blocks, which take a fraction of the space. A
     /// message that is sent again after that time is no longer recognised as a duplicate. With 0, nothing
-    /// more is packed. Needs a single data centre.
-    pub pack_after_days: u32,
+    /// more is packed. Needs a single data centre. If unset, it is 30 in a cluster that was created empty at
+    /// feature level 8 or above, or that already has packed messages, and otherwise 0.
+    pub pack_after_days: Option<u32>,
     /// Automatic message deletion.
     pub retention: Retention,
 }
@@ -55,7 +56,7 @@ impl Default for Storage {
             retry_interval_millis: 2_000,
             rewind_grace_days: 0,
             ready_when_read_only: false,
-            pack_after_days: 0,
+            pack_after_days: None,
             retention: Retention::default(),
         }
     }
@@ -103,7 +104,7 @@ impl Storage {
         self.retention.validate()?;
         LoadError::in_range(
             "storage.pack_after_days",
-            u64::from(self.pack_after_days),
+            self.pack_after_days.map_or(0, u64::from),
             0..=36_500,
         )?;
         LoadError::in_range(

@@ -55,6 +55,50 @@ async fn device_that_returns_after_months_gets_its_packed_messages() {
     assert_eq!(history, sent);
 }
 
+/// Starts the node, waits for this status of its history, and stops it.
+#[tim_macros::boxed]
+async fn expect_history(cluster: &mut TestCluster, after_days: u32, packed: u64) {
+    cluster.run(0).await;
+    cluster
+        .until_status(0, "the effective age", |status| {
+            let history = &status["databases"][0]["history"];
+            history["afterDays"] == after_days && history["packed"] == packed
+        })
+        .await;
+    cluster.terminate(0).await;
+}
+
+#[tim_macros::scenario]
+async fn only_a_new_or_already_packed_cluster_packs_by_default() {
+    const UNSET: &str = "# pack_after_days is unset\n";
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.storage = UNSET;
+    cluster.run_all().await;
+    let (_, bob) = cluster.friends("alice", "bob").await;
+    let mut sender = cluster.login(0, "alice").await;
+    sender.offline().await;
+    for number in 0..6 {
+        sender.say(&bob, &number.to_string()).await;
+        sender.message().await;
+    }
+    sender.close().await;
+    cluster.terminate(0).await;
+    expect_history(&mut cluster, 30, 0).await;
+
+    // Neither an upgraded nor a restored cluster has the founding record.
+    let file = cluster.directory.path().join("data/d0.db");
+    sqlite::query(&file, "DELETE FROM tim_account_rule WHERE id = -8");
+    let age = "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000 WHERE seq <= 4";
+    sqlite::query(&file, age);
+    expect_history(&mut cluster, 0, 0).await;
+    assert!(sqlite::query(&file, "SELECT 1 FROM tim_message_block").is_empty());
+
+    cluster.storage = "pack_after_days = 45\n";
+    expect_history(&mut cluster, 45, 4).await;
+    cluster.storage = UNSET;
+    expect_history(&mut cluster, 30, 4).await;
+}
+
 #[tim_macros::scenario]
 async fn deletion_passes_over_a_damaged_message_and_ends_after_its_repair() {
     let cluster = TestCluster::prepare(1, &["d0"]);

@@ -77,7 +77,7 @@ pub struct StatusDocument {
     pub exposure: Option<ExposureRow>,
     /// Limits that have refused clients, or are lower than configured. They do not affect the verdict.
     pub capacity: Vec<CapacityRow>,
-    /// Each database's packed history; empty without `storage.pack_after_days` or before the first scan ends.
+    /// Each database's packed history; empty with `storage.pack_after_days: 0` or before the first scan ends.
     pub packed_history: Vec<HistoryRow>,
     /// Background jobs that have a problem, or have run for ten seconds. They do not affect the verdict.
     pub jobs: Vec<JobRow>,

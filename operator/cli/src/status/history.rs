@@ -16,7 +16,7 @@ pub struct HistoryRow {
     pub packed: u64,
     /// Those that remain rows.
     pub unpacked: u64,
-    /// The value of `storage.pack_after_days`.
+    /// The effective value of `storage.pack_after_days`. With 0, the entries are not counted.
     pub after_days: u32,
     /// Why nothing more is packed; empty if the job works.
     pub obstacle: String,
@@ -46,6 +46,12 @@ pub(crate) fn lines(rows: &[HistoryRow]) -> Vec<String> {
     let Some(first) = rows.first() else {
         return Vec::new();
     };
+    if first.after_days == 0 {
+        let heading = "History, not packed (storage.pack_after_days defaults to 0 here):";
+        let mut lines = vec![String::new(), heading.to_owned()];
+        lines.extend(jobs::entry(&first.obstacle, ""));
+        return lines;
+    }
     let unit = if first.after_days == 1 { "day" } else { "days" };
     let mut lines = vec![
         String::new(),
@@ -96,5 +102,18 @@ mod tests {
                 "    an obstacle"
             ]
         );
+    }
+
+    #[test]
+    fn packing_that_is_off_by_default_is_shown_once_without_counts() {
+        let rows = ["d0", "d1"].map(|database| HistoryRow {
+            database: database.to_owned(),
+            packed: 0,
+            unpacked: 0,
+            after_days: 0,
+            obstacle: "an obstacle".to_owned(),
+        });
+        let heading = "History, not packed (storage.pack_after_days defaults to 0 here):";
+        assert_eq!(lines(&rows), ["", heading, "  an obstacle"]);
     }
 }

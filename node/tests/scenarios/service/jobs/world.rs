@@ -85,7 +85,7 @@ impl World {
     pub(super) async fn packing(kind: Kind) -> Self {
         Self::start(kind, Sites::Alone(cluster().into()), |config| {
             config.accounts.ids = AccountIds::Names;
-            config.storage.pack_after_days = 1;
+            config.storage.pack_after_days = Some(1);
         })
         .await
     }
