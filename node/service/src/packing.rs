@@ -104,8 +104,7 @@ struct Packing {
 
 /// Returns the effective `storage.pack_after_days`, or `None` if that needs a database and none responds.
 ///
-/// A first packing of existing history needs disk space, so only an administrator starts it. Backups omit the
-/// founding record, so the blocks show that a restored cluster has packed before.
+/// A first packing of existing history needs disk space, so only an administrator starts it.
 #[crate::boxed]
 async fn effective_days(runtime: &Runtime) -> Option<u32> {
     if let Some(days) = runtime.config.storage.pack_after_days {
@@ -114,19 +113,8 @@ async fn effective_days(runtime: &Runtime) -> Option<u32> {
     if !runtime.config.data_center.name.is_empty() {
         return Some(0);
     }
-    let databases = &runtime.databases;
-    if databases.has_founding_record().await? {
-        return Some(DEFAULT_DAYS);
-    }
-    for name in databases.migrated() {
-        if databases.error_at(&name).is_none()
-            && let Ok(database) = databases.store().database(&name)
-            && packing::has_blocks(&database).await.unwrap_or(false)
-        {
-            return Some(DEFAULT_DAYS);
-        }
-    }
-    Some(0)
+    let is_new = runtime.databases.has_founding_record().await?;
+    Some(if is_new { DEFAULT_DAYS } else { 0 })
 }
 
 /// Runs until the process ends.

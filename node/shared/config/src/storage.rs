@@ -39,7 +39,7 @@ pub struct Storage {
     /// Days after which messages are packed into compressed blocks, which take a fraction of the space. A
     /// message that is sent again after that time is no longer recognised as a duplicate. With 0, nothing
     /// more is packed. Needs a single data centre. If unset, it is 30 in a cluster that was created empty at
-    /// feature level 8 or above, or that already has packed messages, and otherwise 0.
+    /// feature level 8 or above, also after its restore, and otherwise 0.
     pub pack_after_days: Option<u32>,
     /// Automatic message deletion.
     pub retention: Retention,

@@ -16,7 +16,7 @@ use crate::sql::log::{self, Packable};
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::schema::REPLICATED;
 use crate::sql::store::Database;
-use crate::sql::transaction::{Transaction, summary};
+use crate::sql::transaction::Transaction;
 use crate::system::job::KeyCursor;
 use crate::system::migration::data_center_record_in;
 
@@ -87,19 +87,6 @@ result_columns! {
 /// copies a conversation in several transactions.
 fn may_pack(database: &Database) -> bool {
     database.topology().is_none()
-}
-
-/// Returns whether a database has any packed entry.
-pub async fn has_blocks(database: &Database) -> Result<bool, StoreError> {
-    database
-        .transact(Access::Read, async |transaction| {
-            let text = "SELECT slot FROM tim_message_block LIMIT 1";
-            let found = transaction
-                .rows(summary("SELECT", "tim_message_block"), text, Vec::new())
-                .await?;
-            Ok(!found.is_empty())
-        })
-        .await
 }
 
 /// Reads the page of the served conversations that follows `behind`.

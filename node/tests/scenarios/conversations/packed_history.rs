@@ -69,7 +69,7 @@ async fn expect_history(cluster: &mut TestCluster, after_days: u32, packed: u64)
 }
 
 #[tim_macros::scenario]
-async fn only_a_new_or_already_packed_cluster_packs_by_default() {
+async fn only_a_new_cluster_packs_by_default() {
     const UNSET: &str = "# pack_after_days is unset\n";
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.storage = UNSET;
@@ -85,7 +85,7 @@ async fn only_a_new_or_already_packed_cluster_packs_by_default() {
     cluster.terminate(0).await;
     expect_history(&mut cluster, 30, 0).await;
 
-    // Neither an upgraded nor a restored cluster has the founding record.
+    // An upgraded cluster has no founding record.
     let file = cluster.directory.path().join("data/d0.db");
     sqlite::query(&file, "DELETE FROM tim_account_rule WHERE id = -8");
     let age = "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000 WHERE seq <= 4";
@@ -95,8 +95,6 @@ async fn only_a_new_or_already_packed_cluster_packs_by_default() {
 
     cluster.storage = "pack_after_days = 45\n";
     expect_history(&mut cluster, 45, 4).await;
-    cluster.storage = UNSET;
-    expect_history(&mut cluster, 30, 4).await;
 }
 
 #[tim_macros::scenario]
