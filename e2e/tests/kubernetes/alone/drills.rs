@@ -273,7 +273,7 @@ impl Site<'_> {
                     .kubectl(&["delete", "pvc,statefulset,service,secret", &selector])
                     .await?;
             } else {
-                let command = "kubectl delete pvc,pod --selector app.kubernetes.io/name=tim,app.kubernetes.io/instance=chat,timcluster.io/database=db-2";
+                let command = "kubectl delete pvc,pod --selector timcluster.io/cluster-id=default.chat,timcluster.io/database=db-2";
                 follow_for(sandbox, command, name).await?;
             }
         }
@@ -373,8 +373,8 @@ impl Site<'_> {
             .filter(|entry| entry.state == DatabaseState::Replaced)
         {
             let selector = format!(
-                "--selector=app.kubernetes.io/name=tim,app.kubernetes.io/instance=chat,timcluster.io/database={}",
-                entry.name
+                "--selector=timcluster.io/cluster-id={}.chat,timcluster.io/database={}",
+                sandbox.namespace, entry.name
             );
             sandbox
                 .kubectl(&["delete", "statefulset,service,secret,pvc", &selector])

@@ -32,7 +32,9 @@ pub(super) async fn follow_for(sandbox: &Sandbox, command: &str, database: &str)
         PAGES.lines().any(|line| line == command),
         "the pages lack `{command}`"
     );
-    let command = command.replace(EXAMPLE_DATABASE, database);
+    let command = command
+        .replace(EXAMPLE_DATABASE, database)
+        .replace("=default.chat", &format!("={}.chat", sandbox.namespace));
     let words: Vec<&str> = command.split(' ').skip(1).collect();
     let ["tim", arguments @ ..] = words.as_slice() else {
         return sandbox.kubectl(&words).await;
