@@ -11,7 +11,10 @@ pub mod objects;
 pub mod recreation;
 mod replacement;
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -63,6 +66,8 @@ pub struct Inventory {
     pub ledger: Ledger,
     /// The objects with the cluster's ID or a database's name, except those that are being deleted.
     pub objects: Vec<Found>,
+    /// The evaluation databases that count as missing because their volume claim is being deleted.
+    pub terminating_claims: BTreeSet<String>,
     /// The kinds whose objects cannot be read, and why.
     pub unusable_kinds: BTreeMap<ObjectKind, Report>,
     /// The DSN of each database in the ledger, by name.

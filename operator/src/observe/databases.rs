@@ -200,6 +200,9 @@ impl ManagedDatabases {
             self.inventory
                 .objects
                 .extend(parts.found(cluster, database, &wanted));
+            if parts.is_claim_terminating() {
+                self.inventory.terminating_claims.insert(database.clone());
+            }
         }
         Ok(())
     }
@@ -238,6 +241,11 @@ impl ManagedDatabases {
 }
 
 impl Parts {
+    fn is_claim_terminating(&self) -> bool {
+        let claim = self.claim.as_ref();
+        claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some())
+    }
+
     /// Describes the database as a whole. It exists while its volume does, or is about to.
     fn found(&self, cluster: &TimCluster, database: &str, wanted: &serde_json::Value) -> Option<Found> {
         let set = self.set.as_ref().map(|set| &set.metadata);
@@ -247,7 +255,7 @@ impl Parts {
         if set.is_some_and(is_foreign) || service.is_some_and(is_foreign) {
             return Some(foreign(database));
         }
-        if claim.is_some_and(|claim| claim.deletion_timestamp.is_some()) {
+        if self.is_claim_terminating() {
             return None;
         }
         let requests = self

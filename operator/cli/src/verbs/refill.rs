@@ -22,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a recreated database may take to start, without `--timeout`.
 const START_MAX: Duration = Duration::from_secs(600);
 const START_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a node may take to notice that a database's server has stopped.
+const NOTICE_MAX: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -98,7 +100,10 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &RefillArgumen
             terminal.message(format!(
                 "{cluster}: {database} is missing. Waiting for the operator to create it again."
             ));
-            Box::pin(plan_once_started(terminal, global, &endpoint, &request)).await?
+            Box::pin(plan_once_replaced(
+                terminal, global, &endpoint, &request, &target, arguments,
+            ))
+            .await?
         }
     };
     if plan.state == "notLost" {
@@ -169,6 +174,37 @@ async fn await_closing(
         }
     }
     Ok(())
+}
+
+/// A deleted database serves until its pod has stopped, and the node responds meanwhile that it is not lost.
+async fn plan_once_replaced(
+    terminal: &Terminal,
+    global: &Global,
+    endpoint: &Endpoint,
+    request: &Value,
+    target: &KubernetesTarget,
+    arguments: &RefillArguments,
+) -> Outcome<Progress> {
+    let started = Instant::now();
+    let mut last_missing = started;
+    loop {
+        let plan = Box::pin(plan_once_started(terminal, global, endpoint, request)).await?;
+        if plan.state != "notLost" {
+            return Ok(plan);
+        }
+        if Box::pin(target.lacks_database(&arguments.cluster, &arguments.database)).await? {
+            last_missing = Instant::now();
+        } else if last_missing.elapsed() >= NOTICE_MAX {
+            return Ok(plan);
+        }
+        if started.elapsed() >= global.timeout.unwrap_or(START_MAX) {
+            let observed = "the node still uses the deleted database";
+            return Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
+                .remedy("check the database in tim status, then run the command again")
+                .exit(Exit::TimedOut));
+        }
+        tokio::time::sleep(START_INTERVAL).await;
+    }
 }
 
 /// The node refuses until the new database responds, and no peer counts on the earlier one.

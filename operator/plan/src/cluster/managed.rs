@@ -289,6 +289,16 @@ impl Facts<'_> {
                     format!("{object} is missing, and may have held data; put it back, or run {refill}");
                 Some(Report::new(&DATABASE_MISSING, observed))
             }
+            Presence::Missing if self.inventory.terminating_claims.contains(&database.name) => {
+                let cluster = &self.observed.cluster;
+                let observed = format!(
+                    "volume claim {} is being deleted, and may have held data; delete pod {}-0 if it still runs, then run {}",
+                    objects::claim_name(cluster, &database.name),
+                    managed::object_name(cluster, &database.name),
+                    lost::refill_command(self.observed, &database.name)
+                );
+                Some(Report::new(&DATABASE_MISSING, observed))
+            }
             Presence::Missing => {
                 let mut observed =
                     format!("{object} is missing, and may have held data; restore it with {label}");

@@ -205,6 +205,19 @@ fn missing_database_is_reported_and_never_replaced() {
 }
 
 #[test]
+fn terminating_claim_is_not_reported_as_a_missing_stateful_set() {
+    let mut site = Site::settled(json!({"count": 2}));
+    site.objects.remove("db-2");
+    let mut observed = site.observed();
+    observed.managed.terminating_claims.insert("db-2".into());
+    assert_eq!(
+        plan(&observed).problems[0].condition_message(),
+        "TIM-K170 volume claim data-chat-db-2-0 is being deleted, and may have held data; \
+         delete pod chat-db-2-0 if it still runs, then run kubectl tim refill chat db-2"
+    );
+}
+
+#[test]
 fn object_of_the_same_name_without_the_label_is_left_alone() {
     let mut site = Site::new(json!({"count": 1}));
     let found = Found {
