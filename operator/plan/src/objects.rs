@@ -80,6 +80,8 @@ pub mod paths {
     pub const FEDERATION: &str = "/etc/tim/federation";
     /// Directory of the last working copies and the revocations.
     pub const LAST_WORKING: &str = "/etc/tim/last-working";
+    /// Directory of the settings and credentials of the bucket that a restore reads.
+    pub const RESTORE: &str = "/etc/tim/restore";
     /// The node's volume.
     pub const DATA: &str = "/var/lib/tim";
     /// The node binary.

@@ -14,7 +14,7 @@ use crate::{attachments::credential_files, objects::SECRET_MODE};
 #[derive(Debug)]
 pub(crate) struct Volume {
     pub(crate) name: &'static str,
-    directory: &'static str,
+    pub(crate) directory: &'static str,
     /// The section of `node.toml` under which nodes report a problem with the Secret.
     pub(crate) section: &'static str,
     /// The field of the spec that names the Secret.
@@ -27,7 +27,7 @@ const REDIS: Volume = Volume {
     section: "presence.redis",
     field: "spec.presence.redis",
 };
-const S3: Volume = Volume {
+pub(crate) const S3: Volume = Volume {
     name: "tim-s3",
     directory: "/etc/tim/s3",
     section: "attachments",

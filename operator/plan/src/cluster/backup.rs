@@ -7,13 +7,14 @@ use tim_crds::TimCluster;
 use super::facts;
 use crate::{
     action::SecretKind,
+    attachments::credential_files,
     backup::{schedule, unfinished_restore},
     condition::ConditionUpdate,
     intent::Intent,
     names,
-    objects::RESTORE_CONTAINER,
+    objects::{RESTORE_CONTAINER, paths},
     observed::Observed,
-    provided_key,
+    provided_key, secret_files,
     trust::{FEDERATION_KEY_FILE, STORAGE_KEY_FILE},
 };
 
@@ -137,6 +138,50 @@ pub(super) fn old_volume(observed: &Observed) -> Option<Report> {
         "a restore into SQLite needs a new volume, but claim {claim} exists; use another cluster name, or delete the claim if its data is not needed"
     );
     Some(Report::new(&causes::RESTORE_ON_OLD_VOLUME, observation))
+}
+
+/// Returns the report of a restore's failure that no retry fixes. It names a Secret that could not be read.
+pub(super) fn lasting_failure(cluster: &TimCluster, failure: &Report) -> Option<Report> {
+    let restore = unfinished_restore(cluster)?;
+    let attachments = cluster.spec.attachments.s3.as_ref();
+    let buckets = [
+        (
+            "spec.restore.s3",
+            paths::RESTORE,
+            restore.s3.credentials_secret_ref.as_ref(),
+        ),
+        (
+            secret_files::S3.field,
+            secret_files::S3.directory,
+            attachments.and_then(|s3| s3.credentials_secret_ref.as_ref()),
+        ),
+    ];
+    let unread = buckets.into_iter().find_map(|(field, directory, secret)| {
+        let secret = secret?;
+        let [id, key] = credential_files(secret);
+        let is_named = |file: &str| failure.observed().contains(&format!("{directory}/{file}"));
+        (is_named(id.name) || is_named(key.name)).then(|| {
+            let observation = format!(
+                "{}; the restore needs Secret {} of {field}, with the keys {} and {}",
+                failure.observed(),
+                secret.name,
+                id.key,
+                key.key
+            );
+            Report::new(failure.cause(), observation)
+        })
+    });
+    let lasting = [
+        storage::ATTACHMENT_STORE.code,
+        storage::BACKUP_DAMAGED.code,
+        storage::BACKUP_KEY_MISSING.code,
+        storage::BACKUP_INCOMPATIBLE.code,
+        storage::BACKUP_LACKS_DATA.code,
+        storage::BACKUP_NOT_FOUND.code,
+        storage::RESTORE_STORE_FOREIGN.code,
+        storage::RESTORE_TARGET_NOT_EMPTY.code,
+    ];
+    unread.or_else(|| lasting.contains(&failure.cause().code).then(|| failure.clone()))
 }
 
 /// Reports a slow restore, and whether it has passed its deadline. A failed restore is reported through its

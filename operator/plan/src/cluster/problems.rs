@@ -476,13 +476,14 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
         return Some(Problem::noted(Area::Nodes, report));
     }
     if let Some(start_failure) = &node.start_failure {
-        return Some(Problem::noted(
-            Area::Nodes,
-            Report::new(
-                start_failure.cause,
-                format!("{}: {}", node.name, start_failure.observed),
-            ),
-        ));
+        let report = Report::new(
+            start_failure.cause,
+            format!("{}: {}", node.name, start_failure.observed),
+        );
+        return Some(match super::backup::lasting_failure(&observed.cluster, &report) {
+            Some(lasting) => Problem::stalling(Area::Nodes, lasting),
+            None => Problem::noted(Area::Nodes, report),
+        });
     }
     if let Some(reason) = observed.kubernetes.pending.get(&node.name)
         && observed.now.duration_since(node.created) >= PROGRESS_DEADLINE

@@ -38,7 +38,7 @@ const DESTINATION: Bucket = Bucket {
 const ORIGIN: Bucket = Bucket {
     field: "spec.restore.s3",
     volume: "tim-restore",
-    directory: "/etc/tim/restore",
+    directory: super::paths::RESTORE,
     file: "restore.toml",
 };
 

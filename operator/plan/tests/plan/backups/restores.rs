@@ -12,7 +12,7 @@ use tim_plan::{
     condition::is_true,
     intent::Intent,
     objects::desired,
-    observed::{Dsn, NodePhase},
+    observed::{Dsn, NodePhase, StartFailure},
     plan,
 };
 
@@ -243,6 +243,36 @@ fn a_long_restore_is_explained_and_then_stalls() {
         assert_eq!(plan.problems[0].cause().code, "TIM-K147");
         assert_eq!(is_true(&plan.status.conditions, "Stalled"), is_stalled);
         assert_eq!((plan.actions.len(), plan.status.restored_from), (0, None));
+    }
+}
+
+#[test]
+fn a_restore_without_credentials_stalls_and_names_their_secret() {
+    let mut model = restoring();
+    model.edit(|spec| spec.attachments = serde_json::from_value(json!({"s3": s3("files")})).unwrap());
+    model.secrets.present.insert(SecretKind::Storage);
+    model.settle();
+    for (directory, expected) in [
+        ("s3", "Secret files of spec.attachments.s3"),
+        ("restore", "Secret old of spec.restore.s3"),
+    ] {
+        let mut observed = model.observed();
+        observed.cluster.status = None;
+        let node = &mut observed.nodes[0];
+        node.phase = NodePhase::Pending;
+        node.ready = false;
+        node.report = None;
+        node.start_failure = Some(StartFailure {
+            cause: &tim_catalogue::storage::ATTACHMENT_STORE,
+            observed: format!("/etc/tim/{directory}/access-key-id: No such file"),
+        });
+        let plan = plan(&observed);
+        let is_named = plan
+            .problems
+            .iter()
+            .any(|problem| problem.observed().contains(expected));
+        assert!(is_named, "{:?}", plan.problems);
+        assert!(is_true(&plan.status.conditions, "Stalled"));
     }
 }
 
