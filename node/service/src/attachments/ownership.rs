@@ -68,6 +68,11 @@ impl Attachments {
         let found = Box::pin(blobs.ownership(own.map(|own| own.id))).await?;
         let access = match (found, own) {
             (Ownership::Own, _) => Access::Everything,
+            (Ownership::Other(other), _)
+                if !other.is_copy && other.cluster == self.runtime.config.node.cluster_id =>
+            {
+                Access::foreign("another cluster with the same cluster ID, such as the original of a restore")
+            }
             (Ownership::Other(other), _) => Access::foreign(&other.shown()),
             (Ownership::Empty, Some(own)) => match self.check_nothing_is_stored().await {
                 Ok(()) => {

@@ -286,7 +286,7 @@ impl StatusDocument {
             jobs: jobs::rows(observation),
             failing_tasks: tasks::rows(observation),
             slow_requests: slow_requests::rows(observation),
-            managed_databases: observation.managed_databases.clone(),
+            managed_databases: super::managed::current(observation),
             conditions: observation.conditions.iter().map(ConditionRow::of).collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! The databases that the operator creates and retires.
 
-use super::Verdict;
+use super::{Observation, Verdict};
 use crate::table::{WIDTH_MAX, wrap};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -26,6 +26,18 @@ pub(crate) fn rows(status: &TimClusterStatus) -> Vec<ManagedDatabaseRow> {
         message: crate::terminal::sanitize(&database.message),
     });
     rows.collect()
+}
+
+/// Returns the operator's rows, corrected by the nodes, which know first that a database is refilled.
+pub(super) fn current(observation: &Observation) -> Vec<ManagedDatabaseRow> {
+    let mut rows = observation.managed_databases.clone();
+    for row in &mut rows {
+        if row.state == "Lost" && observation.told_of(&row.name).any(|known| known.reachable) {
+            "Serving".clone_into(&mut row.state);
+            row.message.clear();
+        }
+    }
+    rows
 }
 
 /// Neighbours with the same state and message share a line.

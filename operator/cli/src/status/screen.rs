@@ -9,6 +9,7 @@ use tim_catalogue::{
     kubernetes::CANARY_FAILED,
     kubernetes_rollout::{CANARY_UNTESTED, REVOCATION_PENDING},
     repartition::DATABASE_UNUSED,
+    storage::DATABASE_EMPTY,
 };
 
 /// How much to show.
@@ -321,11 +322,19 @@ fn layout(status: &StatusDocument) -> Vec<String> {
         "Converging",
         DATABASE_UNUSED.reason,
     ];
+    // The operator learns of a refill after the nodes.
+    let is_refilled = |message: &str| {
+        status.partitions.iter().any(|row| {
+            let lost = format!("{} database {} is lost", DATABASE_EMPTY.code, row.database);
+            message.starts_with(&lost) && !["lost", "unreachable"].contains(&row.state.as_str())
+        })
+    };
     status
         .conditions
         .iter()
         .filter(|condition| ["LayoutDiffers", "DatabasesUsed"].contains(&condition.kind.as_str()))
         .filter(|condition| reasons.contains(&condition.reason.as_str()))
+        .filter(|condition| !is_refilled(&condition.message))
         .flat_map(|condition| {
             wrap(
                 &format!("Layout: {}. See tim layout.", condition.message),

@@ -21,6 +21,16 @@ const FIRST_ANSWER_MAX: Duration = Duration::from_secs(5);
 /// The detail of `TIM-N111` when a node has no leader although the quorum is not lost.
 const NO_ELECTION: &str = "no leader is known to this node";
 
+/// Causes that a restored node reports while it starts or stops, although they never keep it from serving.
+const NOT_BLOCKING: [&str; 6] = [
+    storage::ATTACHMENT_BUCKET_NOT_LISTABLE.code,
+    storage::ATTACHMENT_STORE_FOREIGN.code,
+    storage::ATTACHMENT_STORE_LOST.code,
+    storage::COMMITS_NOT_FLUSHED.code,
+    storage::REWOUND.code,
+    storage::WITHDRAWALS_INCOMPLETE.code,
+];
+
 /// A verdict with its explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assessment {
@@ -137,6 +147,20 @@ impl Observation {
         self.is_unreachable(database) && causes.any(|cause| cause.code == storage::DATABASE_EMPTY.code)
     }
 
+    /// Returns whether a node serves, and none finds any database empty.
+    fn has_no_lost_database(&self) -> bool {
+        let databases = self.replies().flat_map(|reply| &reply.databases);
+        let mut causes = databases.filter_map(|known| known.cause.as_ref());
+        self.serving().next().is_some() && causes.all(|cause| cause.code != storage::DATABASE_EMPTY.code)
+    }
+
+    /// Returns a node's reason why the withdrawal log is not replayed without an acknowledgement.
+    pub(crate) fn replay_obstacle(&self) -> Option<&str> {
+        let mut causes = self.replies().flat_map(|reply| &reply.causes);
+        let cause = causes.find(|cause| cause.code == storage::WITHDRAWALS_INCOMPLETE.code)?;
+        Some(cause.detail.as_str())
+    }
+
     /// Returns whether a node reports slow commits to the database.
     pub fn is_slow(&self, database: &str) -> bool {
         let named = format!("database {database} ");
@@ -218,6 +242,9 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
     let told = reply
         .causes
         .iter()
+        .filter(|cause| !NOT_BLOCKING.contains(&cause.code.as_str()))
+        // It stops a restore, but no running node.
+        .filter(|cause| cause.code != storage::ATTACHMENT_STORE.code)
         .map(|cause| (cause.code.clone(), cause.detail.clone()));
     let of_databases = reply.databases.iter().filter_map(|database| {
         let cause = database.cause.as_ref().filter(|_| !database.reachable)?;
@@ -407,10 +434,10 @@ fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
         // These stop no node.
         let harmless = [
             kubernetes_rollout::CANARY_UNTESTED.code,
-            storage::REWOUND.code,
             repartition::DATABASE_UNUSED.code,
         ];
-        let cause = tim_catalogue::find(code).filter(|cause| !harmless.contains(&cause.code))?;
+        let cause = tim_catalogue::find(code)
+            .filter(|cause| !harmless.contains(&cause.code) && !NOT_BLOCKING.contains(&cause.code))?;
         Some((cause.code.to_owned(), sentence.to_owned()))
     })
 }
@@ -510,8 +537,17 @@ fn missing_range(observed: &Observation) -> Option<Assessment> {
     Some(Assessment::new(verdict, reported.detail.clone(), meaning).because(cause))
 }
 
+/// Returns the effect of a cause, followed by its remedy.
+fn with_remedy(cause: &Cause) -> String {
+    format!("{} Try: {}.", cause.meaning, cause.remedy)
+}
+
 fn pending_repair(observed: &Observation) -> Option<Assessment> {
     let latest = observed.rewind()?;
+    if let Some(reason) = observed.replay_obstacle().filter(|_| latest.awaits_replay) {
+        let cause = &storage::WITHDRAWALS_INCOMPLETE;
+        return Some(Assessment::new(Verdict::Degraded, reason, with_remedy(cause)).because(cause));
+    }
     let has_loss = rewind::is_unconfirmed(latest) && (latest.diverged || latest.n_lost_accounts != Some(0));
     let cause = if latest.repaired {
         has_loss.then_some(&storage::REWIND_UNCONFIRMED)?
@@ -553,7 +589,7 @@ fn other_problems(observed: &Observation) -> Option<Assessment> {
         Some((node.name.as_str(), told))
     })?;
     let cause = tim_catalogue::find(&told.code);
-    let meaning = cause.map_or("Messaging continues.", |cause| cause.meaning);
+    let meaning = cause.map_or_else(|| "Messaging continues.".to_owned(), with_remedy);
     Some(Assessment {
         code: Some(told.code.clone()),
         ..Assessment::new(Verdict::Degraded, format!("{name}: {}", told.detail), meaning)

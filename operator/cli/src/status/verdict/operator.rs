@@ -1,9 +1,9 @@
 //! Puts the operator's finding before the symptoms that the nodes show.
 
-use super::Assessment;
+use super::{Assessment, NOT_BLOCKING, with_remedy};
 use crate::status::document::Verdict;
 use crate::status::observation::{Controller, Observation};
-use tim_catalogue::{command_line, node};
+use tim_catalogue::{command_line, node, storage};
 
 /// The conditions that report a fault, the most serious first.
 const FAULTS: [(&str, &str); 3] = [("Reconciled", "False"), ("Stalled", "True"), ("Degraded", "True")];
@@ -50,7 +50,14 @@ fn updating(observed: &Observation, nodes: &Assessment) -> Option<Assessment> {
 /// Returns the verdict if the operator knows more than `nodes` says.
 pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Assessment> {
     let startup = [node::STARTING.code, node::DATA_CENTER_NOT_ACTIVE.code];
-    let Some((code, text)) = finding(observed).filter(|(code, _)| !startup.contains(code)) else {
+    let serving = observed.serving().count();
+    let misleads = |code: &str| {
+        startup.contains(&code)
+            || (serving == 0 && NOT_BLOCKING.contains(&code))
+            // The operator learns of a refill after the nodes.
+            || (code == storage::DATABASE_EMPTY.code && observed.has_no_lost_database())
+    };
+    let Some((code, text)) = finding(observed).filter(|(code, _)| !misleads(code)) else {
         return updating(observed, nodes);
     };
     let has_fault = matches!(nodes.verdict, Verdict::Degraded | Verdict::Unavailable);
@@ -65,7 +72,6 @@ pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Ass
     if is_relayed && is_explained || code == node::NODE_UNREACHABLE.code && (has_fault || is_unknown) {
         return None;
     }
-    let serving = observed.serving().count();
     let (verdict, state) = match nodes.verdict {
         _ if is_unknown || has_fault && !is_symptom && nodes.code.as_deref() != Some(code) => (
             if is_unknown {
@@ -83,7 +89,14 @@ pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Ass
             format!("{serving} of {} nodes are serving.", observed.replicas),
         ),
     };
-    let advice = tim_catalogue::find(code).map(|cause| format!(" {} Try: {}.", cause.meaning, cause.remedy));
+    let advice = tim_catalogue::find(code).map(|cause| {
+        // The catalogue describes the effect of a node's error on a cluster that serves.
+        if is_relayed && serving == 0 {
+            format!(" Try: {}.", cause.remedy)
+        } else {
+            format!(" {}", with_remedy(cause))
+        }
+    });
     Some(Assessment {
         code: Some(code.to_owned()),
         ..Assessment::new(verdict, text, state + &advice.unwrap_or_default())
@@ -178,5 +191,12 @@ mod tests {
         let mut corrected = observed(FAULTS[0], "TIM-C102 invalid", 0);
         corrected.controller = Controller::Behind;
         assert_eq!(judge(&corrected).verdict, Verdict::Progressing);
+    }
+
+    #[test]
+    fn failed_restore_does_not_claim_that_messaging_works() {
+        let found = judge(&observed(FAULTS[0], "TIM-S122 no credentials", 3));
+        let remedy = storage::ATTACHMENT_STORE.remedy;
+        assert_eq!(found.meaning, format!("Clients cannot connect. Try: {remedy}."));
     }
 }

@@ -1,8 +1,10 @@
 //! Injected states and the verdict each must give.
 
 use super::*;
-use crate::status::observation::DeclaredDatabase;
-use tim_proto::control::v1::{Cause as ToldCause, DrainProgress, Member, Range, View};
+use crate::status::managed::ManagedDatabaseRow;
+use crate::status::observation::{ConditionObservation, DeclaredDatabase};
+use crate::status::{StatusDocument, screen};
+use tim_proto::control::v1::{Cause as ToldCause, DrainProgress, Member, Range, RewindStatus, View};
 
 /// A healthy cluster of three nodes on two databases.
 pub(crate) fn healthy() -> Observation {
@@ -367,7 +369,10 @@ fn problems_of_serving_nodes_are_reported() {
     assert_eq!(verdict(&observed), (Verdict::Degraded, code(cause)));
     let judgement = judge(&observed);
     assert_eq!(judgement.reason, "chat-1: https://example.org/ answered 500");
-    assert_eq!(judgement.meaning, cause.meaning);
+    assert_eq!(
+        judgement.meaning,
+        format!("{} Try: {}.", cause.meaning, cause.remedy)
+    );
 }
 
 #[test]
@@ -453,9 +458,80 @@ fn earlier_rewind_is_not_why_no_node_runs() {
         node.reply = None;
         node.present = false;
     }
-    observed.conditions = vec![crate::status::observation::ConditionObservation {
+    observed.conditions = vec![ConditionObservation {
         message: "TIM-S170 d0 restored".into(),
         ..Default::default()
     }];
     assert_eq!(verdict(&observed), (Verdict::Unavailable, None));
+}
+
+fn condition(kind: &str, reason: &str, message: &str) -> ConditionObservation {
+    ConditionObservation {
+        kind: kind.into(),
+        status: "True".into(),
+        reason: reason.into(),
+        message: message.into(),
+    }
+}
+
+#[test]
+fn foreign_attachment_store_is_not_why_no_node_serves() {
+    let mut observed = healthy();
+    observed.conditions = vec![condition("Degraded", "", "TIM-S225 uploads are off")];
+    all_replies(&mut observed, |reply| {
+        reply.set_state(NodeState::Joining);
+        reply.uptime_seconds = 2;
+        reply.causes = vec![ToldCause {
+            code: "TIM-S225".into(),
+            detail: "uploads are off".into(),
+        }];
+    });
+    assert_eq!(verdict(&observed), (Verdict::Progressing, None));
+}
+
+#[test]
+fn incomplete_withdrawal_log_comes_before_the_repair_that_it_holds() {
+    let mut observed = healthy();
+    let first = reply(&mut observed, 0);
+    first.rewind = Some(RewindStatus {
+        awaits_replay: true,
+        ..RewindStatus::default()
+    });
+    first.causes = vec![ToldCause {
+        code: "TIM-S221".into(),
+        detail: "d0 admits no client".into(),
+    }];
+    assert_eq!(verdict(&observed), (Verdict::Degraded, Some("TIM-S221".into())));
+}
+
+#[test]
+fn refill_is_advised_only_while_the_nodes_find_the_database_empty() {
+    let advice = "TIM-S173 database d1 is lost; run refill";
+    for is_lost in [true, false] {
+        let mut observed = healthy();
+        observed.conditions = vec![
+            condition("Stalled", "DatabaseEmpty", advice),
+            condition("LayoutDiffers", "Halted", advice),
+        ];
+        observed.managed_databases = vec![ManagedDatabaseRow {
+            name: "d1".into(),
+            state: "Lost".into(),
+            message: "run refill".into(),
+        }];
+        all_replies(&mut observed, |reply| {
+            reply.databases[1].reachable = !is_lost;
+            reply.databases[1].cause = is_lost.then(|| ToldCause {
+                code: "TIM-S173".into(),
+                detail: "it is empty".into(),
+            });
+        });
+        let now = jiff::Timestamp::UNIX_EPOCH;
+        let status = StatusDocument::of(&observed, now);
+        let shown = screen::lines(&status, screen::Detail::default(), now).join(" ");
+        assert_eq!(
+            shown.matches("run refill").count(),
+            2 * usize::from(is_lost),
+            "{shown}"
+        );
+    }
 }
