@@ -4,6 +4,7 @@ use crate::arguments::{AcknowledgeArguments, Global};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::question::confirm;
+use crate::status::Observation;
 use crate::target::{Target, choose, find_cluster};
 use crate::terminal::{Terminal, sanitize};
 use std::time::Duration;
@@ -31,13 +32,12 @@ pub async fn run(
     terminal.message(target.describe(&cluster));
     let limit = global.timeout.unwrap_or(WAIT_MAX);
     let mut observed = target.observe(&cluster).await?;
-    let is_early = |latest: &RewindStatus| !rewind::is_closed(latest) && is_counting(latest);
-    if !arguments.dry_run && observed.rewind().is_some_and(is_early) {
+    if !arguments.dry_run && is_early(&observed) {
         terminal.message("Waiting for the repair to count the lost accounts.");
         let started = Instant::now();
         // After a restore, the operator replaces the nodes meanwhile.
         while started.elapsed() < limit
-            && (observed.serving().next().is_none() || observed.rewind().is_none_or(is_early))
+            && (observed.serving().next().is_none() || observed.rewind().is_none() || is_early(&observed))
         {
             tokio::time::sleep(POLL_INTERVAL).await;
             observed = target.observe(&cluster).await?;
@@ -59,9 +59,13 @@ pub async fn run(
         return Ok(Exit::Done);
     }
     terminal.message(summary);
-    check(latest, arguments.epoch.unwrap_or(epoch))?;
+    check(&observed, latest, arguments.epoch.unwrap_or(epoch))?;
     target.check_changeable(&cluster).await?;
-    if latest.awaits_replay {
+    if let Some(reason) = observed.replay_obstacle().filter(|_| latest.awaits_replay) {
+        terminal.message(sanitize(&format!(
+            "{} {reason}",
+            storage::WITHDRAWALS_INCOMPLETE.code
+        )));
         terminal.message(
             "Clients will be admitted, although later bans, deletions, removals and new passwords may be undone.",
         );
@@ -75,18 +79,28 @@ pub async fn run(
     Ok(Exit::Done)
 }
 
-/// Returns whether the loss is still unknown. A database that awaits its replay may never count it unasked.
-fn is_counting(latest: &RewindStatus) -> bool {
-    latest.n_lost_accounts.is_none() && !latest.awaits_replay
+/// Returns whether the loss of an open rewind is still unknown.
+///
+/// An acknowledgement also accepts an incomplete withdrawal log, so it waits for the replay, unless a node
+/// reports that the replay needs it. The accounts are then counted only afterwards.
+fn is_early(observed: &Observation) -> bool {
+    let open = observed.rewind().filter(|latest| !rewind::is_closed(latest));
+    open.is_some_and(|latest| {
+        if latest.awaits_replay {
+            observed.replay_obstacle().is_none()
+        } else {
+            latest.n_lost_accounts.is_none()
+        }
+    })
 }
 
-fn check(latest: &RewindStatus, epoch: u64) -> Outcome<()> {
+fn check(observation: &Observation, latest: &RewindStatus, epoch: u64) -> Outcome<()> {
     let (observed, remedy) = if latest.epoch != epoch {
         (
             format!("the latest rewind is {}, not {epoch}", latest.epoch),
             "check tim status",
         )
-    } else if is_counting(latest) {
+    } else if is_early(observation) {
         (
             "the lost accounts have not been counted yet".to_owned(),
             "wait for the repair, which tim status shows",
@@ -103,8 +117,9 @@ async fn wait(target: &dyn Target, cluster: &str, epoch: u64, limit: Duration) -
     let deadline = Instant::now() + limit;
     while Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
-        match target.observe(cluster).await?.rewind() {
-            Some(latest) if latest.epoch > epoch => return check(latest, epoch),
+        let observation = target.observe(cluster).await?;
+        match observation.rewind() {
+            Some(latest) if latest.epoch > epoch => return check(&observation, latest, epoch),
             Some(latest) if latest.epoch == epoch && rewind::is_closed(latest) => return Ok(()),
             _ => {}
         }
@@ -113,4 +128,35 @@ async fn wait(target: &dyn Target, cluster: &str, epoch: u64, limit: Duration) -
     Err(Failure::new(&command_line::WAIT_RAN_OUT, observed)
         .remedy("check that the operator or tim up is running, and that the cluster is not paused")
         .exit(Exit::TimedOut))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::status::verdict::tests::healthy;
+    use tim_proto::control::v1::Cause;
+
+    #[test]
+    fn replay_is_awaited_unless_the_log_is_reported_as_incomplete() {
+        for (awaits_replay, code, n_lost_accounts, expected) in [
+            (true, "TIM-S220", None, true),
+            (true, "TIM-S221", None, false),
+            (false, "TIM-S170", None, true),
+            (false, "TIM-S170", Some(0), false),
+        ] {
+            let mut observed = healthy();
+            let reply = observed.nodes[0].reply.as_mut().unwrap();
+            reply.rewind = Some(RewindStatus {
+                state: "unconfirmed".into(),
+                awaits_replay,
+                n_lost_accounts,
+                ..RewindStatus::default()
+            });
+            reply.causes = vec![Cause {
+                code: code.into(),
+                ..Cause::default()
+            }];
+            assert_eq!(is_early(&observed), expected, "{code}");
+        }
+    }
 }
