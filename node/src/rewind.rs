@@ -189,7 +189,8 @@ pub(crate) async fn follow(node: Arc<Layers>) {
 }
 
 fn report(summary: &Summary) -> Report {
-    let events = summary.databases.iter().map(|(name, rewind)| match rewind.cause {
+    let databases = crate::status::rewind::rewound(summary);
+    let events = databases.iter().map(|(name, rewind)| match rewind.cause {
         Cause::Restore => format!("database {name} was restored; "),
         Cause::LostCommits => format!("database {name} has lost commits; "),
         Cause::Failover => format!("database {name} has failed over and may have lost commits; "),

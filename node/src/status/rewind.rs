@@ -1,6 +1,7 @@
 //! The `rewind` object of `/status`.
 
-use tim_core::rewind::{State, Summary};
+use tim_core::id::DatabaseName;
+use tim_core::rewind::{self, State, Summary};
 use tim_node_runtime::Runtime;
 use tim_status::{Rewind, RewoundDatabase};
 
@@ -24,6 +25,18 @@ pub(crate) fn latest(runtime: &Runtime) -> Option<Rewind> {
     )
 }
 
+/// Returns the databases of the latest rewind. The summary also has those of an earlier one that is already
+/// acknowledged, which this one has not touched.
+pub(crate) fn rewound(summary: &Summary) -> Vec<(DatabaseName, rewind::Rewind)> {
+    let newest = summary.databases.iter().map(|(_, rewind)| rewind.epoch).max();
+    let mut databases = summary.databases.clone();
+    databases.retain(|(name, rewind)| {
+        let record = summary.ledger.find(name, rewind.epoch);
+        Some(rewind.epoch) == newest || record.is_none_or(|record| !record.is_acknowledged)
+    });
+    databases
+}
+
 fn describe(summary: &Summary, grace_days: u32, lost_accounts: Option<u64>) -> Option<Rewind> {
     let repair = summary.repair;
     let unconfirmed = || summary.ledger.unconfirmed();
@@ -32,7 +45,7 @@ fn describe(summary: &Summary, grace_days: u32, lost_accounts: Option<u64>) -> O
         let mut latest = summary.databases.iter();
         !latest.any(|(other, new)| other == name && new.intact_ms <= old.intact_ms)
     });
-    rewinds.extend(summary.databases.iter().cloned());
+    rewinds.extend(rewound(summary));
     let deadlines: Option<Vec<u64>> = unconfirmed()
         .map(|record| record.confirms_at(grace_days))
         .collect();
@@ -72,9 +85,9 @@ pub(crate) fn is_open(rewind: &Rewind, now_seconds: u64) -> bool {
 mod tests {
     use super::*;
     use serde_json::json;
-    use tim_core::id::{DatabaseName, Slot};
+    use tim_core::id::Slot;
     use tim_core::placement::SLOT_COUNT;
-    use tim_core::rewind::{self, Cause};
+    use tim_core::rewind::Cause;
 
     #[test]
     fn rewind_is_null_at_epoch_0_and_its_progress_is_1_only_once_repaired() {
@@ -103,5 +116,31 @@ mod tests {
         );
         summary.repair.completed = 7;
         assert_eq!(shown(&summary)["repairProgress"], 1.0);
+    }
+
+    #[test]
+    fn database_of_an_earlier_acknowledged_rewind_is_left_out() {
+        let restored = |name: &str, epoch: u64| {
+            let event = rewind::Rewind {
+                epoch,
+                cause: Cause::Restore,
+                intact_ms: 1,
+            };
+            (DatabaseName::new(name).unwrap(), event)
+        };
+        let databases = vec![restored("d0", 9), restored("d1", 7)];
+        let records = databases
+            .iter()
+            .map(|(name, event)| rewind::Record::new(name.clone(), *event));
+        let mut summary = Summary {
+            ledger: records.collect(),
+            databases: databases.clone(),
+            ..Summary::default()
+        };
+        assert_eq!(rewound(&summary), databases);
+        for epoch in [7, 9] {
+            summary.ledger.confirm(epoch);
+            assert_eq!(rewound(&summary), [restored("d0", 9)]);
+        }
     }
 }
