@@ -120,9 +120,7 @@ pub(super) async fn accept_loss(sandbox: &Sandbox) -> anyhow::Result<()> {
         "kubectl wait timcluster/chat --for=condition=Available --timeout=10m",
     )
     .await?;
-    follow(sandbox, "kubectl tim acknowledge chat --yes")
-        .await
-        .map(drop)
+    follow(sandbox, "kubectl tim acknowledge chat").await.map(drop)
 }
 
 /// Waits until the operator has replaced both pods that ran a restore.

@@ -221,7 +221,7 @@ async fn replace(sandbox: &Sandbox, cluster: &Cluster, s3: &Value) -> anyhow::Re
 
 /// Ends the report of the restore. The announcement of a switchover takes the operator's other way to a node.
 async fn acknowledge(sandbox: &Sandbox) -> anyhow::Result<()> {
-    follow(sandbox, "kubectl tim acknowledge chat --yes").await?;
+    follow(sandbox, "kubectl tim acknowledge chat").await?;
     follow(sandbox, "kubectl tim takeover chat").await?;
     follow(
         sandbox,

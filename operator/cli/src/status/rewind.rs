@@ -55,10 +55,12 @@ impl Observation {
         rewind::latest(replies.filter_map(|reply| reply.rewind.as_ref()))
     }
 
-    /// Returns whether the database has gone back in time, and the repair is pending.
+    /// Returns whether the database has gone back in time, and the repair or the replay is pending.
     pub(super) fn is_repairing(&self, database: &str) -> bool {
-        self.rewind()
-            .is_some_and(|latest| !latest.repaired && latest.databases.iter().any(|one| one.name == database))
+        self.rewind().is_some_and(|latest| {
+            (!latest.repaired || latest.awaits_replay)
+                && latest.databases.iter().any(|one| one.name == database)
+        })
     }
 
     /// Returns whether a node finds no database for some slots of the range that starts at `from`.

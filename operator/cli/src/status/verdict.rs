@@ -544,12 +544,23 @@ fn with_remedy(cause: &Cause) -> String {
 
 fn pending_repair(observed: &Observation) -> Option<Assessment> {
     let latest = observed.rewind()?;
-    if let Some(reason) = observed.replay_obstacle().filter(|_| latest.awaits_replay) {
+    if let Some(obstacle) = observed.replay_obstacle().filter(|_| latest.awaits_replay) {
         let cause = &storage::WITHDRAWALS_INCOMPLETE;
-        return Some(Assessment::new(Verdict::Degraded, reason, with_remedy(cause)).because(cause));
+        let is_rewound = |range: &ReportedRange| {
+            let mut databases = latest.databases.iter();
+            databases.any(|database| database.name == range.database && database.epoch == latest.epoch)
+        };
+        let verdict = if observed.ranges().iter().all(is_rewound) {
+            Verdict::Unavailable
+        } else {
+            Verdict::Degraded
+        };
+        // A node names only the first database that waits.
+        let reason = format!("{}; {obstacle}", rewind::events(latest));
+        return Some(Assessment::new(verdict, reason, with_remedy(cause)).because(cause));
     }
     let has_loss = rewind::is_unconfirmed(latest) && (latest.diverged || latest.n_lost_accounts != Some(0));
-    let cause = if latest.repaired {
+    let cause = if latest.repaired && !latest.awaits_replay {
         has_loss.then_some(&storage::REWIND_UNCONFIRMED)?
     } else {
         &storage::REWOUND

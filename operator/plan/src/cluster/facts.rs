@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use jiff::SignedDuration;
+use tim_catalogue::storage::WITHDRAWALS_INCOMPLETE;
 use tim_crds::cluster::DrainStatus;
 
 use crate::{
@@ -61,6 +62,13 @@ pub(super) fn is_ready_without_report(node: &Node) -> bool {
 pub(super) fn is_silent(observed: &Observed, node: &Node) -> bool {
     node.silent_since
         .is_some_and(|since| observed.now.duration_since(since) >= SILENCE)
+}
+
+/// Returns the node's reason why a rewound database admits no client until an administrator acts.
+pub(super) fn replay_obstacle(node: &Node) -> Option<&str> {
+    let mut causes = node.report.as_ref()?.causes.iter();
+    let (_, details) = causes.find(|(code, _)| code == WITHDRAWALS_INCOMPLETE.code)?;
+    Some(details.as_str())
 }
 
 /// Returns whether the node is draining or drained.

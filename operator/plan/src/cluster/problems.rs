@@ -519,6 +519,16 @@ fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
     if let Some((code, details)) = report.causes.iter().find(is_missing) {
         return Some(Problem::noted(Area::Databases, relayed(code, details)));
     }
+    if let Some(details) = facts::replay_obstacle(node) {
+        let cluster = observed.cluster.metadata.name.as_deref().unwrap_or_default();
+        let prefix = if observed.shared_disk { "" } else { "kubectl " };
+        let details = format!(
+            "{}: {details}; to accept that, run {prefix}tim acknowledge {cluster}",
+            node.name
+        );
+        let report = relayed(storage::WITHDRAWALS_INCOMPLETE.code, &details);
+        return Some(Problem::stalling(Area::Nodes, report));
+    }
     // A rewind shows only in `DataIntact`.
     let ignored = [
         node::DRAINING.code,

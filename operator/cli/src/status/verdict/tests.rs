@@ -4,7 +4,9 @@ use super::*;
 use crate::status::managed::ManagedDatabaseRow;
 use crate::status::observation::{ConditionObservation, DeclaredDatabase};
 use crate::status::{StatusDocument, screen};
-use tim_proto::control::v1::{Cause as ToldCause, DrainProgress, Member, Range, RewindStatus, View};
+use tim_proto::control::v1::{
+    Cause as ToldCause, DrainProgress, Member, Range, RewindStatus, RewoundDatabase, View,
+};
 
 /// A healthy cluster of three nodes on two databases.
 pub(crate) fn healthy() -> Observation {
@@ -490,18 +492,30 @@ fn foreign_attachment_store_is_not_why_no_node_serves() {
 }
 
 #[test]
-fn incomplete_withdrawal_log_comes_before_the_repair_that_it_holds() {
-    let mut observed = healthy();
-    let first = reply(&mut observed, 0);
-    first.rewind = Some(RewindStatus {
-        awaits_replay: true,
-        ..RewindStatus::default()
-    });
-    first.causes = vec![ToldCause {
-        code: "TIM-S221".into(),
-        detail: "d0 admits no client".into(),
-    }];
-    assert_eq!(verdict(&observed), (Verdict::Degraded, Some("TIM-S221".into())));
+fn incomplete_withdrawal_log_is_an_outage_of_the_rewound_databases() {
+    for (names, expected) in [
+        (vec!["d0"], Verdict::Degraded),
+        (vec!["d0", "d1"], Verdict::Unavailable),
+    ] {
+        let mut observed = healthy();
+        let databases = names.into_iter().map(|name| RewoundDatabase {
+            name: name.into(),
+            ..RewoundDatabase::default()
+        });
+        reply(&mut observed, 0).rewind = Some(RewindStatus {
+            repaired: true,
+            awaits_replay: true,
+            databases: databases.collect(),
+            ..RewindStatus::default()
+        });
+        assert_eq!(verdict(&observed), (Verdict::Degraded, code(&storage::REWOUND)));
+        reply(&mut observed, 0).causes = vec![ToldCause {
+            code: "TIM-S221".into(),
+            detail: "d0 admits no client".into(),
+        }];
+        assert_eq!(verdict(&observed), (expected, Some("TIM-S221".into())));
+        assert!(judge(&observed).meaning.contains("tim acknowledge"));
+    }
 }
 
 #[test]

@@ -86,7 +86,12 @@ fn ready(picture: &StatusInputs<'_>) -> ConditionUpdate {
 fn available(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let mut nodes = picture.observed.nodes.iter();
     if picture.healthy > 0 {
-        ConditionUpdate::yes("Available", "NodesServe", "clients can connect")
+        let message = if nodes.any(|node| facts::replay_obstacle(node).is_some()) {
+            "nodes are serving, but the rewound databases admit no client; see the Stalled condition"
+        } else {
+            "clients can connect"
+        };
+        ConditionUpdate::yes("Available", "NodesServe", message)
     } else if picture.intent.replicas == 0 {
         ConditionUpdate::no("Available", "Stopped", "replicas is 0; data is kept")
     } else if let Some(node) = nodes.find(|node| facts::is_ready_without_report(node)) {

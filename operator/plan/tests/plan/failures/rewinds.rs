@@ -154,3 +154,17 @@ fn missing_range_makes_the_databases_unready() {
         "False TIM-S171 d1 has no fence"
     );
 }
+
+#[test]
+fn incomplete_withdrawal_log_stalls_and_names_the_acknowledgement() {
+    let mut observed = cluster();
+    rewind(&mut observed).awaits_replay = true;
+    let report = observed.nodes[0].report.as_mut().unwrap();
+    report.causes = vec![("TIM-S221".into(), "d0 admits no client".into())];
+    let stalled = planned_condition(&observed, "Stalled");
+    assert!(
+        stalled.starts_with("True TIM-S221") && stalled.contains("tim acknowledge"),
+        "{stalled}"
+    );
+    assert!(planned_condition(&observed, "Available").contains("admit no client"));
+}
