@@ -13,6 +13,7 @@ use crate::withdrawal_log::segments::Segments;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::Slot;
 use tim_core::withdrawal::{Mark, StreamId};
 use tim_node_runtime::clock;
@@ -29,6 +30,20 @@ const AGE_MAX_MS: i64 = 90 * 86_400_000;
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a stopping node tries to copy its last records.
 const CLOSE_LIMIT: Duration = Duration::from_secs(3);
+
+/// The feature level from which every node writes the log.
+const LOGGED_LEVEL: FeatureLevel = FeatureLevel(8);
+
+/// Records a gap if a release without the log may have run while this node was stopped, as after a rollback.
+#[tim_macros::boxed]
+pub(crate) async fn note_possible_rollback(node: &Layers) {
+    let databases = &node.databases;
+    // While no database responds, the level is unknown and reads as the lowest.
+    if databases.store().features().level() < LOGGED_LEVEL && databases.has_founding_record().await.is_some()
+    {
+        append(node, vec![Item::Mark(Mark::Missed)]).await;
+    }
+}
 
 /// Writes records to the volume, and then to the peers.
 #[tim_macros::boxed]

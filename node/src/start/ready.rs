@@ -59,6 +59,7 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
         Some(border) => border.load().await?,
         None => link::check_unconfigured(&node.runtime).await?,
     }
+    crate::withdrawals::note_possible_rollback(node).await;
     crate::withdrawals::replay::at_start(node).await;
     crate::federation::activate(node).await?;
     node.journal.catch_up().await;

@@ -119,6 +119,27 @@ async fn admits(cluster: &TestCluster, name: &str, password: &str) -> bool {
 }
 
 #[tim_macros::scenario]
+async fn restart_at_a_level_that_allows_a_rollback_leaves_a_gap() {
+    let backups = TempDir::new().unwrap();
+    let held = section(backups.path()) + "[upgrade]\nhold_feature_level = 7\n";
+    let mut original = TestCluster::start_with(1, &["d0"], &held).await;
+    original.register(0, "alice").await;
+    let place = backups.path().join("monday");
+    original.subcommand(&["backup", "--to"], &place).unwrap();
+    original.terminate(0).await;
+    original.advance(Duration::from_secs(60)).await;
+    original.run(0).await;
+    original.terminate(0).await;
+
+    let mut restored = TestCluster::prepare(1, &["d0"]);
+    restored.extra = held;
+    restored.subcommand(&["restore", "--from"], &place).unwrap();
+    restored.approves_restore.store(false, Ordering::Relaxed);
+    restored.spawn(0);
+    restored.until_text(0, "/status", "TIM-S221").await;
+}
+
+#[tim_macros::scenario]
 async fn only_the_first_restore_after_a_clean_stop_needs_no_approval() {
     let mut original = Original::start(1).await;
     let place = original.back_up();
