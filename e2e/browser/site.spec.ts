@@ -16,6 +16,12 @@ function diagramsIn(site: string): [string, string][] {
   });
 }
 
+/** Returns the number of diagrams in the Markdown pages of a directory. */
+function countSources(docs: string): number {
+  const pages = readdirSync(docs, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".md"));
+  return pages.flatMap((name) => readFileSync(join(docs, name), "utf8").match(/```mermaid/g) ?? []).length;
+}
+
 test("the site draws its diagrams and searches without a server or a network", async ({ page }, { project }) => {
   const site = mkdtempSync(join(tmpdir(), "site-"));
   const faults: string[] = [];
@@ -31,7 +37,7 @@ test("the site draws its diagrams and searches without a server or a network", a
     await expect(page.locator("div.mermaid").first()).toBeVisible();
 
     const diagrams = diagramsIn(site);
-    expect(diagrams.length).toBeGreaterThan(30);
+    expect(diagrams.length).toBe(countSources(join(project.testDir, "../../docs")));
     for (const [name, diagram] of diagrams) {
       const parsing = page.evaluate(async (html) => {
         await mermaid.parse(new DOMParser().parseFromString(html, "text/html").body.textContent ?? "");
