@@ -56,7 +56,6 @@ fn sections(drill: Drill, backups: &Path) -> String {
 
 /// Moves half of d0 to d1, as far as a phase.
 async fn split(cluster: &TestCluster, phase: RepartitionPhase) {
-    Box::pin(await_control_group(cluster)).await;
     let mut control = Box::pin(operator::connect(cluster, 0)).await;
     let request = StartRepartitionRequest {
         manual_cutover: phase == RepartitionPhase::ReadyToCutOver,
@@ -110,6 +109,8 @@ impl Run {
         let backups = TempDir::new().unwrap();
         let mut it = Box::pin(Administered::start(1, &sections(drill, backups.path()))).await;
         let people = Box::pin(People::create(&it)).await.unwrap();
+        // It keeps the partition map, which a restarted node cannot read from a lost database.
+        Box::pin(await_control_group(&it.cluster)).await;
         match drill.shape {
             Shape::Grown => Box::pin(split(&it.cluster, RepartitionPhase::Succeeded)).await,
             Shape::Packed => Box::pin(pack(&mut it.cluster)).await,
@@ -175,6 +176,12 @@ impl Run {
                     && (status["databases"][0]["lost"] == true || status["rewind"].is_object())
             };
             cluster.until_status(0, "the start", is_decided).await;
+            // Until the control group has a leader, the node refuses and advises a retry.
+            let dry_run = json!({"database": "d0", "dryRun": true});
+            eventually("the node knows the ranges", async || {
+                self.it.api("POST", "/cluster/refill", dry_run.clone()).await.0 == 200
+            })
+            .await;
         }
         refill(&self.it, request).await;
         self.accept(self.epoch).await;
