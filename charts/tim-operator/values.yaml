@@ -21,6 +21,13 @@ image:
 # -- Node image for TimClusters without spec.image. Defaults to timcluster/tim-node at the operator's version.
 nodeImage: ""
 
+issuer:
+  # -- Name of the cert-manager issuer that signs the certificate of `spec.host`. Anyone who can edit a TimCluster can
+  # then request certificates from it.
+  name: ""
+  # -- `ClusterIssuer`, or `Issuer` for one of that name in each TimCluster's namespace.
+  kind: ClusterIssuer
+
 managedDatabases:
   # -- PostgreSQL image of new managed databases that have no template. It must behave like the default,
   # docker.io/library/postgres:17-alpine, and run as user 70.

@@ -12,6 +12,7 @@ use kube::Client;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
+use tim_plan::platform::Platform;
 use tim_telemetry::{Counter, Histogram, names};
 
 /// Clients, caches and metrics.
@@ -26,6 +27,8 @@ pub(crate) struct Context {
     pub(crate) database_image: String,
     /// The resources that a database template may have, as `PLURAL.GROUP`.
     pub(crate) database_resources: Vec<String>,
+    /// What short forms expand with.
+    pub(crate) platform: Platform,
     /// The version of each object right after it was applied, by UID. Differences at that version are not
     /// drift.
     pub(crate) applied_versions: Mutex<HashMap<String, String>>,
@@ -58,6 +61,7 @@ impl Context {
             default_image: settings.default_image.clone(),
             database_image: settings.database_image.clone(),
             database_resources: settings.database_resources.clone(),
+            platform: settings.platform.clone(),
             applied_versions: Mutex::default(),
             failures,
             retries,

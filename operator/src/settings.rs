@@ -2,6 +2,7 @@
 
 use clap::{Parser, Subcommand};
 use std::net::SocketAddr;
+use tim_plan::platform::{self, Platform};
 
 /// Kubernetes operator that manages TimCluster and TimRepartition resources.
 #[derive(Debug, Clone, Parser)]
@@ -61,6 +62,10 @@ pub(crate) struct Settings {
         value_delimiter = ','
     )]
     pub(crate) database_resources: Vec<String>,
+
+    /// Certificate issuer, database classes and OTLP endpoint for all clusters, as JSON
+    #[arg(long, env = platform::VARIABLE, default_value = "{}", value_parser = Platform::parse)]
+    pub(crate) platform: Platform,
 
     /// Maximum number of clusters reconciled concurrently
     #[arg(long, env = "TIM_OPERATOR_CONCURRENCY", default_value_t = 16)]

@@ -54,6 +54,11 @@ clusters:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+# The Certificate of `spec.host`. Granted only with an issuer. Not watched, because cert-manager may not be installed.
+certificates:
+- apiGroups: [cert-manager.io]
+  resources: [certificates]
+  verbs: [get, create, patch, delete]
 # Reads the zone of a pod's Kubernetes node. Granted only with rbac.scope=cluster.
 zones:
 - apiGroups: [""]

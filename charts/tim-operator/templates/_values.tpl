@@ -1,8 +1,9 @@
 {{- /* Every value of the chart, by its section. values.schema.json says the same with types; a test compares the two.
        The schema leaves unknown names to this file, since its own refusal cannot say which name was meant. */ -}}
 {{- define "tim-operator.values" -}}
-values: [global, enabled, image, nodeImage, managedDatabases, replicas, crds, rbac, watchNamespaces, serviceAccount, concurrency, log, telemetry, extraEnv, platformAssignsIds, resources, podDisruptionBudget, serviceMonitor, podMonitor, prometheusRule, grafanaDashboard, podLabels, podAnnotations, nodeSelector, tolerations, affinity, priorityClassName, overlay]
+values: [global, enabled, image, nodeImage, issuer, managedDatabases, replicas, crds, rbac, watchNamespaces, serviceAccount, concurrency, log, telemetry, extraEnv, platformAssignsIds, resources, podDisruptionBudget, serviceMonitor, podMonitor, prometheusRule, grafanaDashboard, podLabels, podAnnotations, nodeSelector, tolerations, affinity, priorityClassName, overlay]
 image: [registry, repository, tag, digest, pullPolicy, pullSecrets]
+issuer: [name, kind]
 managedDatabases: [image, resources]
 crds: [install]
 rbac: [create, scope, aggregate]

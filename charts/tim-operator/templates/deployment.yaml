@@ -74,6 +74,7 @@ spec:
         - name: TIM_OPERATOR_DATABASE_RESOURCES
           value: "{{ range $index, $entry := . }}{{ if $index }},{{ end }}{{ $entry.resource }}.{{ $entry.group }}{{ end }}"
         {{- end }}
+        - {name: TIM_OPERATOR_PLATFORM, value: {{ include "tim-operator.platform" . | quote }}}
         {{- with .Values.telemetry.otlpEndpoint }}
         - {name: TIM_OPERATOR_OTLP_ENDPOINT, value: {{ . | quote }}}
         {{- end }}

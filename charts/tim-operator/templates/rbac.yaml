@@ -1,6 +1,9 @@
 {{- if .Values.rbac.create }}
 {{- $rules := .Files.Get "files/rules.yaml" | fromYaml }}
 {{- $clusters := $rules.clusters }}
+{{- if (.Values.issuer | default dict).name }}
+{{- $clusters = concat $clusters $rules.certificates }}
+{{- end }}
 {{- range (.Values.managedDatabases | default dict).resources }}
 {{- $verbs := concat (list "get" "list" "create" "patch") (ternary (list "delete") list (.delete | default false)) }}
 {{- $clusters = append $clusters (dict "apiGroups" (list .group) "resources" (list .resource) "verbs" $verbs) }}

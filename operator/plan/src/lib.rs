@@ -39,6 +39,7 @@ pub mod node_config;
 pub mod objects;
 pub mod observed;
 pub mod ownership;
+pub mod platform;
 pub mod provided_key;
 pub mod quantity;
 pub mod repartition;
