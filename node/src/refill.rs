@@ -22,6 +22,9 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long, and how often, the end of a refill waits for this node to open the database.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 const OPEN_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a request waits for the partition map. It is below the admin API's default timeout.
+const MAP_TIMEOUT: Duration = Duration::from_secs(10);
+const MAP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// This node's running or last refill.
 #[derive(Debug, Default)]
@@ -48,6 +51,7 @@ impl Refills {
             database: request.database,
             ..RefillProgress::default()
         };
+        await_map(node, &name).await?;
         let Some((dsn, map)) = node.databases.prepare_refill(&name).await? else {
             return Ok(progress);
         };
@@ -110,6 +114,33 @@ impl Refills {
             }
         }
     }
+}
+
+/// Waits for the ranges of a lost database. A node that has started since the loss gets them only from the
+/// control group.
+#[tim_macros::boxed]
+async fn await_map(node: &Layers, name: &DatabaseName) -> Result<(), Report> {
+    let databases = &node.databases;
+    let learning = async {
+        while databases.store().loss_of(name).is_some() && databases.known_map().is_none() {
+            sleep(MAP_INTERVAL).await;
+        }
+    };
+    if timeout(MAP_TIMEOUT, learning).await.is_ok() {
+        return Ok(());
+    }
+    let status = Arc::clone(&node.control.status().borrow());
+    let seconds = MAP_TIMEOUT.as_secs();
+    if status.group != 0 && status.leader.is_none() {
+        let observed = format!(
+            "the control group, which has the ranges of database {name}, has elected no leader within {seconds} s"
+        );
+        return Err(Report::new(&storage::REFILL_REFUSED, observed).with_remedy(
+            "start the absent nodes, then run the command again; if their volumes are lost, restore the whole backup",
+        ));
+    }
+    let observed = format!("no node has reported the ranges of database {name} within {seconds} s");
+    Err(Report::new(&storage::REFILL_RANGES_UNKNOWN, observed))
 }
 
 /// Fails if the new server does not flush, unless that is accepted. The refill reports any other error.

@@ -52,7 +52,10 @@ pub(super) async fn wait_until_ready(node: &Arc<Layers>) -> Result<(), Report> {
     node.databases.record_held_data().await;
     node.databases.refresh_identity().await;
     node.databases.begin_with(Arc::clone(&map));
-    node.engine.post(engine::Input::Map(map));
+    // The control group's map may have arrived since, and a guess must not replace it.
+    let published = node.control.view().borrow().state.map.clone();
+    let adopted = published.and_then(|published| node.databases.adopt(published));
+    node.engine.post(engine::Input::Map(adopted.unwrap_or(map)));
     // The map may be partly a guess if it was read while databases were still opening.
     node.databases.need_map.notify_one();
     match &node.border {

@@ -687,7 +687,7 @@ causes! {
         name: "refill_refused",
         reason: "RefillRefused",
         what: "The database cannot be refilled now.",
-        why: "It is not empty, is unreachable or is still used by a node, or this node is refilling another one.",
+        why: "It is not empty, is unreachable or is still used by a node, the control group has no leader, or this node is refilling another one.",
         meaning: "Nothing was changed.",
         remedy: "give the database an empty, reachable server, and wait until tim status shows it as lost",
         severity: Stays,
@@ -790,6 +790,16 @@ causes! {
         why: "It was moved, deleted or replaced while the node was running.",
         meaning: "The node has closed the database, and opens it again once a file is there. Other databases keep serving.",
         remedy: "put the file back, after its -wal file; if it is lost, run tim refill CLUSTER DATABASE --from BACKUPS",
+        severity: Stays,
+    }
+
+    REFILL_RANGES_UNKNOWN = "TIM-S270" {
+        name: "refill_ranges_unknown",
+        reason: "RefillRangesUnknown",
+        what: "The database cannot be refilled, because no running node knows its ranges.",
+        why: "It was lost before the control group had recorded the partition map, or the nodes have lost their volumes too.",
+        meaning: "Nothing was changed.",
+        remedy: "check the DSN, and start any absent node that still has its volume; otherwise restore the whole backup, or create the cluster again if there is none",
         severity: Stays,
     }
 }

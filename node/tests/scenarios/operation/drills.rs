@@ -176,12 +176,6 @@ impl Run {
                     && (status["databases"][0]["lost"] == true || status["rewind"].is_object())
             };
             cluster.until_status(0, "the start", is_decided).await;
-            // Until the control group has a leader, the node refuses and advises a retry.
-            let dry_run = json!({"database": "d0", "dryRun": true});
-            eventually("the node knows the ranges", async || {
-                self.it.api("POST", "/cluster/refill", dry_run.clone()).await.0 == 200
-            })
-            .await;
         }
         refill(&self.it, request).await;
         self.accept(self.epoch).await;

@@ -277,3 +277,19 @@ async fn source_of_a_running_move_gets_its_packed_history_back_after_a_kill() {
         Vec::from_iter((0..10).rev().map(|number| number.to_string()))
     );
 }
+
+#[tim_macros::scenario]
+async fn node_without_a_control_group_advises_a_whole_restore() {
+    let mut site = Box::pin(Administered::start(1, "")).await;
+    let cluster = &mut site.cluster;
+    Box::pin(await_control_group(cluster)).await;
+    cluster.kill(0);
+    let volume = cluster.nodes[0].directory.join("state");
+    std::fs::remove_dir_all(&volume).unwrap();
+    std::fs::create_dir(volume).unwrap();
+    cluster.point_dsn("d0", &file(cluster, "new volume"));
+    cluster.spawn(0);
+    until_lost(cluster, 0).await;
+    let (code, refusal) = site.api("POST", PATH, json!({"database": "d0"})).await;
+    assert_eq!((code, &refusal["code"]), (409, &json!("TIM-S270")), "{refusal}");
+}

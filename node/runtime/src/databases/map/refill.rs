@@ -56,7 +56,7 @@ impl Databases {
     async fn map_to_refill(&self, name: &DatabaseName) -> Result<PartitionMap, Report> {
         let unknown = || {
             refused(format!("this node does not know the ranges of database {name}"))
-                .with_remedy("retry; if all nodes have lost their volumes too, restore the whole backup")
+                .with_remedy("restore the whole backup if tim status reports a missing range; otherwise run the command again")
         };
         let known = self.known_map().ok_or_else(unknown)?;
         let seen = read_fences(&self.store, &self.declared()).await;
