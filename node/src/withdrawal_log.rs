@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use tim_catalogue::{Report, storage};
 use tim_cluster::membership::Member;
 use tim_config::NodeConfig;
@@ -34,6 +34,8 @@ pub(crate) struct Log {
     pub(crate) bucket: Mutex<()>,
     /// Whether the node knows its map and its data centre, which a replay needs.
     pub(crate) may_replay: watch::Sender<bool>,
+    /// Whether this process has decided if its start may follow a rollback.
+    pub(crate) has_checked_level: AtomicBool,
     /// The size of the copy at the last upkeep.
     pub(crate) bytes: AtomicU64,
     /// The withdrawals that this process has logged.
@@ -69,6 +71,7 @@ impl Log {
             contacts: Contacts::default(),
             bucket: Mutex::new(()),
             may_replay: watch::Sender::new(false),
+            has_checked_level: AtomicBool::new(false),
         })
     }
 

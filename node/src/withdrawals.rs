@@ -35,12 +35,16 @@ const CLOSE_LIMIT: Duration = Duration::from_secs(3);
 const LOGGED_LEVEL: FeatureLevel = FeatureLevel(8);
 
 /// Records a gap if a release without the log may have run while this node was stopped, as after a rollback.
+///
+/// It decides once, in the first call that finds a database open. Until then the level is unknown, and reads
+/// as the lowest.
 #[tim_macros::boxed]
 pub(crate) async fn note_possible_rollback(node: &Layers) {
-    let databases = &node.databases;
-    // While no database responds, the level is unknown and reads as the lowest.
-    if databases.store().features().level() < LOGGED_LEVEL && databases.has_founding_record().await.is_some()
-    {
+    let is_level_known = !node.databases.opened().borrow().is_empty();
+    if !is_level_known || node.withdrawals.has_checked_level.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    if node.databases.store().features().level() < LOGGED_LEVEL {
         append(node, vec![Item::Mark(Mark::Missed)]).await;
     }
 }

@@ -5,7 +5,7 @@
 
 use super::order::{self, Logged};
 use super::peers::{self, Pulled};
-use super::{bucket, end_streams, review};
+use super::{bucket, end_streams, note_possible_rollback, review};
 use crate::layers::Layers;
 use futures::future::try_join_all;
 use std::time::Duration;
@@ -69,6 +69,10 @@ fn pending(ledger: &tokio::sync::watch::Receiver<Ledger>) -> Vec<Record> {
 pub(crate) async fn follow(node: &Layers) {
     let mut may_replay = node.withdrawals.may_replay.subscribe();
     _ = may_replay.wait_for(|may| *may).await.is_ok();
+    // If the node has started without a database, the gap must still precede the first replay.
+    let mut opened = node.databases.opened();
+    _ = opened.wait_for(|names| !names.is_empty()).await.is_ok();
+    note_possible_rollback(node).await;
     tokio::join!(open_databases(node), review::follow(node));
 }
 

@@ -293,3 +293,33 @@ async fn node_without_a_control_group_advises_a_whole_restore() {
     let (code, refusal) = site.api("POST", PATH, json!({"database": "d0"})).await;
     assert_eq!((code, &refusal["code"]), (409, &json!("TIM-S270")), "{refusal}");
 }
+
+#[tim_macros::scenario]
+async fn start_without_a_database_leaves_a_gap_once_its_level_allows_a_rollback() {
+    let backups = tempfile::tempdir().unwrap();
+    let sections = format!(
+        "[backup]\ndirectory = {:?}\n[upgrade]\nhold_feature_level = 7\n",
+        backups.path()
+    );
+    let mut site = Box::pin(Administered::start_on(
+        TestCluster::prepare(1, &["d0"]),
+        &sections,
+    ))
+    .await;
+    let cluster = &mut site.cluster;
+    Box::pin(await_control_group(cluster)).await;
+    // The backup must be newer than the gap of the first start.
+    cluster.advance(Duration::from_secs(10)).await;
+    cluster.register(0, "alice").await;
+    back_up(cluster, "monday").await;
+    cluster.terminate(0).await;
+    cluster.advance(Duration::from_secs(60)).await;
+    cluster.point_dsn("d0", &file(cluster, "new volume"));
+    cluster.spawn(0);
+    until_lost(cluster, 0).await;
+    cluster
+        .until_status(0, "the start", |status| status["state"] == "serving")
+        .await;
+    refill(&site, json!({"database": "d0"})).await;
+    site.cluster.until_text(0, "/status", "TIM-S221").await;
+}
