@@ -133,7 +133,7 @@ pub enum ClusterPhase {
     Running,
     /// Some nodes are not ready.
     Degraded,
-    /// No node is ready.
+    /// No node is ready, or no database admits clients after a rewind.
     Unavailable,
     /// `replicas` is 0.
     Stopped,

@@ -115,11 +115,6 @@ pub(super) async fn accept_loss(sandbox: &Sandbox) -> anyhow::Result<()> {
         "kubectl wait timcluster/chat --for=condition=DataIntact=False --timeout=10m",
     )
     .await?;
-    follow(
-        sandbox,
-        "kubectl wait timcluster/chat --for=condition=Available --timeout=10m",
-    )
-    .await?;
     follow(sandbox, "kubectl tim acknowledge chat").await.map(drop)
 }
 

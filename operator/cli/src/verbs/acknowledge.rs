@@ -32,7 +32,7 @@ pub async fn run(
     terminal.message(target.describe(&cluster));
     let limit = global.timeout.unwrap_or(WAIT_MAX);
     let mut observed = target.observe(&cluster).await?;
-    if !arguments.dry_run && is_early(&observed) {
+    if !arguments.dry_run && (is_early(&observed) || awaits_nodes(&observed)) {
         terminal.message("Waiting for the repair to count the lost accounts.");
         let started = Instant::now();
         // After a restore, the operator replaces the nodes meanwhile.
@@ -77,6 +77,13 @@ pub async fn run(
     wait(target.as_ref(), &cluster, epoch, limit).await?;
     terminal.result(format!("{cluster}: rewind {epoch} acknowledged"));
     Ok(Exit::Done)
+}
+
+/// Returns whether the conditions report a rewind while no node serves, as shortly after a restore.
+fn awaits_nodes(observed: &Observation) -> bool {
+    let mut conditions = observed.conditions.iter();
+    observed.serving().next().is_none()
+        && conditions.any(|condition| condition.kind == "DataIntact" && condition.status == "False")
 }
 
 /// Returns whether the loss of an open rewind is still unknown.

@@ -10,6 +10,7 @@ use crate::{
     intent::Intent,
     names,
     observed::{Node, NodePhase, NodeReport, Observed, ReportedState, SILENCE, Termination},
+    rewind,
 };
 
 /// Time after its grace period that a pod may take to disappear. TIM-K123 quotes it.
@@ -69,6 +70,19 @@ pub(super) fn replay_obstacle(node: &Node) -> Option<&str> {
     let mut causes = node.report.as_ref()?.causes.iter();
     let (_, details) = causes.find(|(code, _)| code == WITHDRAWALS_INCOMPLETE.code)?;
     Some(details.as_str())
+}
+
+/// Returns whether every range is in a database that admits no client until the withdrawal log is replayed.
+pub(super) fn awaits_replay_everywhere(observed: &Observed) -> bool {
+    let latest = rewind::latest(reports(observed).filter_map(|report| report.rewind.as_ref()));
+    let Some(latest) = latest.filter(|latest| latest.awaits_replay) else {
+        return false;
+    };
+    let is_rewound = |name: &str| {
+        let mut databases = latest.databases.iter();
+        databases.any(|database| database.name == name && database.epoch == latest.epoch)
+    };
+    best_map_report(observed).is_some_and(|map| map.ranges.iter().all(|range| is_rewound(&range.database)))
 }
 
 /// Returns whether the node is draining or drained.

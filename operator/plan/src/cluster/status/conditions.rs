@@ -1,7 +1,7 @@
 //! A cluster's conditions. Flux reads Ready, Reconciling and Stalled, and `charts/argocd` also Degraded and
 //! Paused.
 
-use tim_catalogue::Report;
+use tim_catalogue::{Report, storage};
 use tim_crds::{
     Condition,
     cluster::{BalanceState, Range},
@@ -85,7 +85,16 @@ fn ready(picture: &StatusInputs<'_>) -> ConditionUpdate {
 
 fn available(picture: &StatusInputs<'_>) -> ConditionUpdate {
     let mut nodes = picture.observed.nodes.iter();
-    if picture.healthy > 0 {
+    if picture.healthy > 0 && facts::awaits_replay_everywhere(picture.observed) {
+        let report = match nodes.find_map(facts::replay_obstacle) {
+            Some(details) => Report::new(&storage::WITHDRAWALS_INCOMPLETE, details),
+            None => Report::new(
+                &storage::REPLAY_PENDING,
+                "no client is admitted until the withdrawal log is replayed",
+            ),
+        };
+        ConditionUpdate::because("Available", "False", &report)
+    } else if picture.healthy > 0 {
         let message = if nodes.any(|node| facts::replay_obstacle(node).is_some()) {
             "nodes are serving, but the rewound databases admit no client; see the Stalled condition"
         } else {

@@ -55,6 +55,10 @@ pub(super) fn of(picture: &StatusInputs<'_>) -> (ClusterPhase, String) {
             ClusterPhase::Unavailable,
             summary.unwrap_or_else(|| format!("0 of {wanted} nodes ready")),
         ),
+        _ if facts::awaits_replay_everywhere(picture.observed) => (
+            ClusterPhase::Unavailable,
+            summary.unwrap_or_else(|| "clients wait for the withdrawal log".into()),
+        ),
         some => (
             ClusterPhase::Degraded,
             summary.unwrap_or_else(|| format!("{some} of {wanted} nodes ready")),

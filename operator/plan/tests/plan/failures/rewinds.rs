@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use jiff::SignedDuration;
+use tim_crds::cluster::ClusterPhase;
 use tim_plan::{Action, Observed, Plan, cluster::further_rewind, condition::is_true, plan};
 use tim_proto::control::v1::{RewindStatus, RewoundDatabase};
 
@@ -167,4 +168,24 @@ fn incomplete_withdrawal_log_stalls_and_names_the_acknowledgement() {
         "{stalled}"
     );
     assert!(planned_condition(&observed, "Available").contains("admit no client"));
+}
+
+#[test]
+fn cluster_is_unavailable_while_all_of_its_databases_await_the_replay() {
+    let mut observed = cluster();
+    let latest = rewind(&mut observed);
+    latest.awaits_replay = true;
+    let other = RewoundDatabase {
+        name: "d1".into(),
+        ..latest.databases[0].clone()
+    };
+    assert!(planned_condition(&observed, "Available").starts_with("True"));
+    reported(&mut observed).databases.push(other);
+    assert!(planned_condition(&observed, "Available").starts_with("False TIM-S220"));
+    let report = observed.nodes[0].report.as_mut().unwrap();
+    report.causes = vec![("TIM-S221".into(), "d0 admits no client".into())];
+    assert!(planned_condition(&observed, "Available").starts_with("False TIM-S221"));
+    assert_eq!(plan(&observed).status.phase, Some(ClusterPhase::Unavailable));
+    reported(&mut observed).awaits_replay = false;
+    assert!(planned_condition(&observed, "Available").starts_with("True"));
 }
