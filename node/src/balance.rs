@@ -1,13 +1,16 @@
 //! The node's part in a balanced layout: the leader samples the databases, and every node keeps the plan for
 //! its console.
 
+mod growth;
 mod rate;
 
+use growth::{Sizes, Trend};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_cluster::control::ControlGroup;
 use tim_node_runtime::{Runtime, clock};
+use tim_node_service::Capacities;
 use tim_proto::control::v1::{BalanceReply, BalanceRequest, Cause, SlotUsage};
 use tim_store::sample::{self, Bucket, Periods, Sample};
 use tim_store::{Priority, StoreError};
@@ -22,6 +25,8 @@ const PERIOD_DAYS: i64 = 7;
 const PAUSE_FACTOR: u32 = 200;
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// The time between two reads of the databases' sizes during the pause, which their growth ends.
+const SIZE_INTERVAL: Duration = Duration::from_secs(3);
 /// How long a result outlasts that pause, so that it is valid until the next one is ready.
 const SAMPLE_GRACE: Duration = Duration::from_secs(600);
 /// The console drops a status that the operator has not repeated for this long.
@@ -73,16 +78,34 @@ pub(crate) fn exchange(
     reply
 }
 
+/// Returns the room for imports that follows from the operator's call.
+pub(crate) fn capacities(control: &ControlGroup, request: &BalanceRequest) -> Capacities {
+    let mut capacities = Capacities::default();
+    for capacity in &request.capacities {
+        capacities.bytes.insert(capacity.database.clone(), capacity.bytes);
+    }
+    for held in control.view().borrow().state.repartitions.values() {
+        if !held.progress.phase.is_final() {
+            capacities.sources.insert(held.progress.plan.source.clone());
+        }
+    }
+    capacities
+}
+
 /// Samples the databases while the operator asks for it. Never returns.
 #[tim_macros::boxed]
 pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
     let mut keys = balancing.sample_key.subscribe();
     let mut is_requested = false;
+    let mut trend = Trend::default();
     loop {
         if !std::mem::take(&mut is_requested) {
             balancing.wanted.notified().await;
         }
         let key = keys.borrow_and_update().clone();
+        // Read first, so that growth during the sample counts.
+        let mut sizes = Sizes::default();
+        sizes.poll(&node).await;
         let began = Instant::now();
         let mut reply = BalanceReply::default();
         let mut pause = PAUSE_MIN;
@@ -91,6 +114,7 @@ pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
             Ok(Some(usage)) => {
                 reply.usage = Some(SlotUsage {
                     sample_key: Some(key),
+                    grown_bytes_per_hour: trend.record(Instant::now(), usage.bytes.iter().sum()),
                     ..usage
                 });
                 pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX);
@@ -106,11 +130,24 @@ pub(crate) async fn run(balancing: Arc<Balancing>, node: Arc<Runtime>) {
             }
         }
         *balancing.reply.lock() = Some((reply, Instant::now() + pause + SAMPLE_GRACE));
-        // Frequent edits cannot keep the databases busy with samples for more than half of the time.
+        // Edits and growth cannot keep the databases busy with samples for more than half of the time.
         let worked = began.elapsed();
         tokio::time::sleep(worked).await;
-        let changed = tokio::time::timeout(pause.saturating_sub(worked), keys.changed());
-        is_requested = changed.await.is_ok();
+        is_requested = tokio::select! {
+            _ = keys.changed() => true,
+            // The next sample then waits for the operator's call, so that a former leader stops.
+            () = until_grown(&mut sizes, &node) => false,
+            () = tokio::time::sleep(pause.saturating_sub(worked)) => false,
+        };
+    }
+}
+
+async fn until_grown(sizes: &mut Sizes, node: &Runtime) {
+    loop {
+        tokio::time::sleep(SIZE_INTERVAL).await;
+        if sizes.poll(node).await {
+            return;
+        }
     }
 }
 

@@ -86,10 +86,13 @@ impl NodeControl for Control {
         &self,
         request: Request<api::BalanceRequest>,
     ) -> Result<Response<api::BalanceReply>, Status> {
+        let request = request.into_inner();
+        let capacities = crate::balance::capacities(&self.0.control, &request);
+        self.0.service.importer.set_capacities(capacities);
         Ok(Response::new(crate::balance::exchange(
             &self.0.balancing,
             &self.0.control,
-            request.into_inner(),
+            request,
         )))
     }
 

@@ -245,6 +245,7 @@ const NEED_NONE: [(&str, &str, &str); 52] = [
         "nodes report a code if it lasts",
     ),
     (CONDITIONS, r#""Working""#, "work goes on"),
+    (CONDITIONS, r#""Growing""#, "progress; what stops it has a code"),
     (CONDITIONS, "MOVING_DATA", "progress; what stops it has a code"),
     (
         CONDITIONS,

@@ -4,17 +4,20 @@
 //! has the design.
 
 mod batch;
+mod capacity;
 mod lookup;
 mod messages;
 mod resolver;
 mod state;
 
+pub use capacity::Capacities;
 pub use resolver::NUMBER_IN_KEYED_CLUSTER;
 
 use crate::accounts::Accounts;
 use crate::attachments::{Attachments, UploadBody};
 use crate::error::Error;
 use batch::Batch;
+use capacity::Gate;
 use resolver::{References, Resolver, Stop};
 use state::State;
 use std::sync::Arc;
@@ -37,6 +40,7 @@ pub struct Importer {
     accounts: Arc<Accounts>,
     attachments: Arc<Attachments>,
     state: State,
+    gate: Gate,
 }
 
 impl Importer {
@@ -50,6 +54,7 @@ impl Importer {
             accounts: Arc::clone(accounts),
             attachments: Arc::clone(attachments),
             state: State::default(),
+            gate: Gate::default(),
         }
     }
 
@@ -72,9 +77,15 @@ impl Importer {
         Ok(())
     }
 
-    /// Fails while a database needs its remaining disk space for chat.
+    /// Limits imports for some minutes. The operator's calls repeat it.
+    pub fn set_capacities(&self, capacities: Capacities) {
+        self.gate.set_capacities(capacities);
+    }
+
+    /// Fails while a database needs the rest of its capacity or of its disk for chat.
     #[crate::boxed]
     pub async fn admit_bytes(&self, bytes: usize) -> Result<(), Error> {
+        self.gate.admit(&self.runtime, bytes as u64).await?;
         let databases = &self.runtime.databases;
         let map = databases.map();
         for name in map.databases() {

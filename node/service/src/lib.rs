@@ -65,7 +65,7 @@ pub use command::{Body, Command, Transient};
 pub use draft::Draft;
 pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError, Refused};
 pub use events::Events;
-pub use import::{Importer, NUMBER_IN_KEYED_CLUSTER};
+pub use import::{Capacities, Importer, NUMBER_IN_KEYED_CLUSTER};
 pub use limits::budget::{Budgets, StorageUsage};
 pub use limits::throttle::Throttle;
 pub use principal::Principal;

@@ -14,8 +14,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
-use tim_catalogue::{Report, administration, command_line};
+use std::time::{Duration, Instant};
+use tim_catalogue::{Report, administration, command_line, storage};
 use tim_crds::cluster::ListenerName;
 use tim_http::{Client, Options, Proxies, Roots};
 use tim_plan::trust::AUTHORITY_FILE;
@@ -33,6 +33,11 @@ const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// Attempts while the node builds its lists, and the pause between them.
 const INDEXING_ATTEMPTS: u32 = 1_800;
 const INDEXING_PAUSE: Duration = Duration::from_secs(2);
+/// How long a call waits for the operator to add databases and move data, which can take hours.
+const CAPACITY_WAIT_MAX: Duration = Duration::from_hours(6);
+/// How long it waits for disk space. The node checks for that at least every ten minutes.
+const DISK_WAIT_MAX: Duration = Duration::from_mins(15);
+const SPACE_PAUSE: Duration = Duration::from_secs(3);
 
 /// A request.
 pub(crate) struct Call<'a> {
@@ -121,6 +126,14 @@ fn fails(reason: String, passes: bool) -> Failed {
     }
 }
 
+/// Returns how long a call waits after this error, if it is a lack of space.
+fn space_wait_max(report: &Report) -> Option<Duration> {
+    if *report.cause() == storage::IMPORT_AWAITS_CAPACITY {
+        return Some(CAPACITY_WAIT_MAX);
+    }
+    (*report.cause() == storage::SPACE_LEFT_TO_CHAT).then_some(DISK_WAIT_MAX)
+}
+
 fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failed> {
     serde_json::from_slice(body).map_err(|error| fails(format!("invalid response: {error}"), false))
 }
@@ -192,6 +205,46 @@ impl Endpoint {
         call: &Call<'_>,
     ) -> Result<T, String> {
         self.attempt(attempts, call).await.map_err(|failed| failed.reason)
+    }
+
+    /// [`Self::retrying_up_to`] for a write that waits while the node lacks the space for it. `notify` gets a
+    /// line for the user when a wait begins.
+    pub(crate) async fn waiting_for_space<T: DeserializeOwned>(
+        &self,
+        attempts: u32,
+        call: &Call<'_>,
+        notify: impl Fn(&str),
+    ) -> Result<T, String> {
+        let mut failures = 0;
+        // The limit of the present wait, and its start.
+        let mut wait: Option<(Duration, Instant)> = None;
+        loop {
+            let failed = match self.within_limit(call).await {
+                Ok(response) => return Ok(response),
+                Err(failed) => failed,
+            };
+            if let Some(limit) = failed.report.as_ref().and_then(space_wait_max) {
+                let minutes = limit.as_secs() / 60;
+                match wait {
+                    Some((known, began)) if known == limit && began.elapsed() >= limit => {
+                        return Err(format!("after {minutes} min: {}", failed.reason));
+                    }
+                    Some((known, _)) if known == limit => {}
+                    _ => {
+                        notify(&format!("Waiting for up to {minutes} min: {}", failed.reason));
+                        wait = Some((limit, Instant::now()));
+                    }
+                }
+                failures = 0;
+                tokio::time::sleep(SPACE_PAUSE).await;
+                continue;
+            }
+            failures += 1;
+            if !failed.passes || failures >= attempts {
+                return Err(failed.reason);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
     }
 
     /// [`Self::retrying_up_to`] for a subject that need not exist.

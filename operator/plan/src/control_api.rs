@@ -226,7 +226,16 @@ pub fn balance_request(cluster: &tim_crds::TimCluster) -> Option<control::Balanc
                 .and_then(|status| serde_json::to_string(status).ok())
                 .unwrap_or_default(),
             sample_key: sample_key(&cluster.spec),
+            capacities: cluster.spec.databases.iter().filter_map(capacity).collect(),
         })
+}
+
+fn capacity(database: &tim_crds::cluster::Database) -> Option<control::DatabaseCapacity> {
+    let nanos = crate::quantity::nanos(database.capacity.as_ref()?)?;
+    Some(control::DatabaseCapacity {
+        database: database.name.clone(),
+        bytes: u64::try_from(nanos / 1_000_000_000).ok()?,
+    })
 }
 
 /// Returns a value that changes with every edit that can cause, change or approve a plan.

@@ -389,7 +389,7 @@ causes! {
         what: "A database holds more data than it should.",
         why: "Its data exceeds nine tenths of its capacity in spec.databases, or it must be emptied and the others have no room.",
         meaning: "Its conversations fail once its disk is full. A plan moves as much of the excess as fits elsewhere.",
-        remedy: "let the plan run if there is one; otherwise add a database, or enlarge a disk and raise its capacity",
+        remedy: "wait if a plan runs or a database is being added; otherwise add a database, or enlarge a disk and raise its capacity",
         severity: Stays,
     }
 }

@@ -748,7 +748,7 @@ causes! {
         reason: "SpaceLeftToChat",
         what: "A job that writes in bulk waits for disk space.",
         why: "The disk of a database, or of the attachments, has no room for the job beside the reserve for chat, which is 64 MiB to 1 GiB.",
-        meaning: "Chat can use the remaining space. The job keeps its progress, and continues within ten minutes once there is room. An import must be run again.",
+        meaning: "Chat can use the remaining space. The job keeps its progress, and continues within ten minutes once there is room. tim bulk-import waits for up to 15 minutes.",
         remedy: "enlarge that disk, free space on it, or move a part of a database with tim split",
         severity: Stays,
     }
@@ -790,6 +790,16 @@ causes! {
         why: "It was moved, deleted or replaced while the node was running.",
         meaning: "The node has closed the database, and opens it again once a file is there. Other databases keep serving.",
         remedy: "put the file back, after its -wal file; if it is lost, run tim refill CLUSTER DATABASE --from BACKUPS",
+        severity: Stays,
+    }
+
+    IMPORT_AWAITS_CAPACITY = "TIM-S265" {
+        name: "import_awaits_capacity",
+        reason: "ImportAwaitsCapacity",
+        what: "An import waits for room in a database.",
+        why: "The database's data has reached 95 % of its capacity. The rest is left to chat.",
+        meaning: "The batch is not imported. tim bulk-import repeats it for up to 6 hours, while the operator adds databases and moves data.",
+        remedy: "wait while tim status shows progress; otherwise raise managedDatabases.maxCount, add a database, or enlarge a disk and raise its capacity",
         severity: Stays,
     }
 

@@ -62,6 +62,16 @@ pub struct Sample {
 }
 
 impl Sample {
+    /// Returns the bytes of each database of `map`. A bucket counts where its first slot is.
+    pub fn bytes_by_database(&self, map: &PartitionMap) -> BTreeMap<DatabaseName, f64> {
+        let mut sizes = BTreeMap::<DatabaseName, f64>::new();
+        for (index, bucket) in (0_u32..).zip(&self.buckets) {
+            let database = &map.range_of(Slot(index * BUCKET_SLOTS)).database;
+            *sizes.entry(database.clone()).or_default() += bucket.bytes;
+        }
+        sizes
+    }
+
     fn bucket(&mut self, slot: Slot) -> &mut Bucket {
         &mut self.buckets[(slot.0.min(SLOT_COUNT - 1) / BUCKET_SLOTS) as usize]
     }

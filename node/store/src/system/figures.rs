@@ -32,6 +32,28 @@ pub async fn size_bytes(database: &Database, timeout: Duration) -> Result<u64, S
     read(database, timeout, table, text).await
 }
 
+/// Returns a figure that rises with new rows even while they reuse the space of deleted ones, which
+/// [`size_bytes`] does not. Its unit depends on the engine. Fails with [`StoreError::Timeout`] after
+/// `timeout`.
+pub async fn occupancy(database: &Database, timeout: Duration) -> Result<u64, StoreError> {
+    let (table, text) = match database.engine() {
+        Engine::Sqlite => (
+            "",
+            "SELECT page_count - freelist_count FROM pragma_page_count(), pragma_freelist_count()",
+        ),
+        Engine::Postgres => (
+            "pg_stat_user_tables",
+            "SELECT CAST(COALESCE(SUM(n_live_tup), 0) AS bigint) FROM pg_stat_user_tables",
+        ),
+        Engine::MySql => (
+            "tables",
+            "SELECT CAST(COALESCE(SUM(table_rows), 0) AS SIGNED) \
+             FROM information_schema.tables WHERE table_schema = DATABASE()",
+        ),
+    };
+    read(database, timeout, table, text).await
+}
+
 /// Returns the schema version, which is the number of applied migrations. Fails with [`StoreError::Timeout`]
 /// after `timeout`.
 pub async fn schema_number(database: &Database, timeout: Duration) -> Result<u64, StoreError> {

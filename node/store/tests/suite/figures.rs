@@ -12,6 +12,9 @@ async fn database_reports_size_schema_and_message_count(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
     assert!(figures::size_bytes(&database, TIMEOUT).await.unwrap() > 10_000);
+    // A server's statistics may not have counted the first rows yet.
+    let occupancy = figures::occupancy(&database, TIMEOUT).await.unwrap();
+    assert!(occupancy > 0 || engine != Engine::Sqlite);
     assert_eq!(
         figures::schema_number(&database, TIMEOUT).await.unwrap(),
         tim_store::migration::SCHEMA_VERSION as u64

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     action::Action,
-    balance::Verdict,
+    balance::{USABLE, Verdict},
     intent::Intent,
     observed::{Awaits, Observed, RepartitionSummary, ReportedRange},
     repartition::Movement,
@@ -39,6 +39,20 @@ type Activity = (BalanceState, String);
 
 pub(super) fn stored(observed: &Observed) -> Option<&BalanceStatus> {
     observed.cluster.status.as_ref()?.balance.as_ref()
+}
+
+/// Returns how many further databases of `capacity` bytes the measured data needs, beside `present` bytes of
+/// capacity. Without measurements, that is none.
+pub(super) fn lacking_databases(observed: &Observed, present: f64, capacity: f64) -> u32 {
+    let Ok(measured) = Measured::of(observed) else {
+        return 0;
+    };
+    let threshold = proposal::spare_threshold(&observed.cluster.spec).min(USABLE);
+    let room = threshold * capacity;
+    // A bucket is never divided, so one database is all that it can use.
+    let buckets = measured.bytes().0.iter();
+    let bytes: f64 = buckets.map(|bytes| room.min(*bytes as f64)).sum();
+    ((bytes - threshold * present).max(0.0) / room).ceil() as u32
 }
 
 pub(super) fn plan(observed: &Observed, intent: &Intent, ranges: &[ReportedRange]) -> Outcome {

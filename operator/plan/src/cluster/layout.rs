@@ -47,6 +47,8 @@ pub(super) struct Outcome {
     pub(super) failing: Option<Report>,
     /// Whether every step that is due has an obstacle.
     pub(super) is_obstructed: bool,
+    /// What a full database waits for, if the operator is adding another.
+    pub(super) growth: Option<String>,
 }
 
 /// How far the map is from the layout.

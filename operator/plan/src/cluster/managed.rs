@@ -4,6 +4,7 @@
 //! next ledger agree, so a killed operator and its successor decide alike.
 
 mod deletion;
+mod growth;
 mod lifecycle;
 mod updates;
 
@@ -14,6 +15,7 @@ use tim_catalogue::{
     configuration::SQLITE_ONE_REPLICA,
     kubernetes::NAME_TAKEN,
     kubernetes_databases::{DATABASE_MISSING, TEMPLATE_UNUSABLE},
+    repartition::DATABASE_FULL,
 };
 use tim_crds::{
     cluster::{BalanceState, BalanceStatus, DatabaseState, ManagedDatabaseStatus, ManagedDatabases},
@@ -46,6 +48,8 @@ pub(super) struct Outcome {
     pub(super) is_founding: bool,
     /// Why the shares are about to change.
     pending: Option<String>,
+    /// Whether a database may be added as soon as the stored plan is gone.
+    may_grow: bool,
 }
 
 /// Queries on the observation of a cluster that has `spec.managedDatabases`.
@@ -75,6 +79,7 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
         ..Outcome::default()
     };
     let next = lifecycle::next(&facts);
+    outcome.may_grow = next.wanted < growth::limit(&facts) && growth::awaits_plan(&facts);
     let mut updates = updates::plan(&facts);
     outcome.waits.extend(updates.wait.take());
     for database in &ledger.databases {
@@ -157,8 +162,8 @@ impl Outcome {
         self.problems.drain(..).chain(others).collect()
     }
 
-    /// Plans the layout. The balancer waits while no database has a weight, and does not claim to be done
-    /// while a database is on its way.
+    /// Plans the layout. The balancer waits while no database has a weight. While a database is on its way,
+    /// it neither claims to be done nor asks for room.
     pub(super) fn layout(&self, observed: &Observed, intent: &Intent) -> layout::Outcome {
         let spec = &observed.cluster.spec;
         let mut databases = spec.databases.iter();
@@ -181,6 +186,20 @@ impl Outcome {
             };
         }
         let mut outcome = layout::plan(observed, intent);
+        let lacks_room =
+            matches!(&outcome.state, layout::State::Halted(report) if *report.cause() == DATABASE_FULL);
+        if lacks_room && (self.pending.is_some() || self.may_grow) {
+            let reason = self
+                .pending
+                .as_deref()
+                .unwrap_or("checking whether to add a database");
+            outcome.state = layout::State::Converging(reason.to_owned());
+            outcome.growth = Some(reason.to_owned());
+            if let Some(balance) = &mut outcome.balance {
+                balance.state = BalanceState::Waiting;
+                reason.clone_into(&mut balance.message);
+            }
+        }
         if let (Some(balance), Some(reason)) = (&mut outcome.balance, lost::obstacle(observed)) {
             balance.state = BalanceState::Halted;
             balance.message = reason;

@@ -269,7 +269,7 @@ impl Sender {
             }
         }
         let unusable = match pass.mode {
-            Mode::Apply | Mode::Validate => self.files(pass.inputs, lines, pass.mode).await?,
+            Mode::Apply | Mode::Validate => self.files(pass, lines).await?,
             Mode::Compare => BTreeMap::new(),
         };
         let mut body = Vec::new();
@@ -277,7 +277,9 @@ impl Sender {
             body.extend_from_slice(&line.bytes);
         }
         let held = if is_held { "&held=true" } else { "" };
-        let result = self.lines_with((pass.mode, held), &body, lines.len()).await?;
+        let route = self.route(pass.mode, held);
+        let result = self.write(pass, &post(&route, LINES, &body)).await?;
+        let result = require_count(result, lines.len())?;
         if let Some(checkpoint) = &pass.checkpoint {
             checkpoint.add(lines, &result);
         }
@@ -290,12 +292,8 @@ impl Sender {
 
     /// Checks the files of the messages that the cluster lacks and, to apply, uploads them. Returns the
     /// unusable ones.
-    async fn files(
-        &self,
-        inputs: &[Input],
-        lines: &[Line],
-        mode: Mode,
-    ) -> Result<BTreeMap<usize, String>, String> {
+    async fn files(&self, pass: &Pass<'_>, lines: &[Line]) -> Result<BTreeMap<usize, String>, String> {
+        let mode = pass.mode;
         let mut uploads = Vec::new();
         let mut body = Vec::new();
         let mut unusable = BTreeMap::new();
@@ -314,9 +312,9 @@ impl Sender {
             if outcome != format::Outcome::Created {
                 continue;
             }
-            let input = &inputs[lines[index].place.input];
+            let input = &pass.inputs[lines[index].place.input];
             let cause = match files::locate(&input.directory, &upload.path, self.file_bytes_max).await {
-                Ok(path) if mode == Mode::Apply => self.upload(&upload.record, &path).await?,
+                Ok(path) if mode == Mode::Apply => self.upload(pass, &upload.record, &path).await?,
                 located => located.err(),
             };
             unusable.extend(cause.map(|cause| (index, cause)));
@@ -325,7 +323,7 @@ impl Sender {
     }
 
     /// Returns why the file is not stored, if it is not.
-    async fn upload(&self, record: &[u8], path: &Path) -> Result<Option<String>, String> {
+    async fn upload(&self, pass: &Pass<'_>, record: &[u8], path: &Path) -> Result<Option<String>, String> {
         let mut body = record.to_vec();
         let read = async { tokio::fs::File::open(path).await?.read_to_end(&mut body).await };
         let size = match read.await {
@@ -334,32 +332,35 @@ impl Sender {
         };
         let route = format!("/import/files?size={size}");
         let call = post(&route, "application/octet-stream", &body);
-        let result: BatchResult = self.endpoint.retrying_up_to(ATTEMPTS, &call).await?;
+        let result = self.write(pass, &call).await?;
         Ok(result.notes.into_iter().next().map(|note| note.reason))
     }
 
-    async fn lines(&self, mode: Mode, body: &[u8], count: usize) -> Result<BatchResult, String> {
-        self.lines_with((mode, ""), body, count).await
+    /// Makes a call that may have to wait for space.
+    async fn write(&self, pass: &Pass<'_>, call: &Call<'_>) -> Result<BatchResult, String> {
+        let notify = |line: &str| pass.progress.message(line);
+        self.endpoint.waiting_for_space(ATTEMPTS, call, notify).await
     }
 
-    async fn lines_with(
-        &self,
-        (mode, more): (Mode, &str),
-        body: &[u8],
-        count: usize,
-    ) -> Result<BatchResult, String> {
-        let route = format!("/import?mode={}{}{more}", mode.as_str(), self.options);
-        let result: BatchResult = self
-            .endpoint
-            .retrying_up_to(ATTEMPTS, &post(&route, LINES, body))
-            .await?;
-        if result.outcomes.len() == count {
-            Ok(result)
-        } else {
-            Err(format!(
-                "the server returned {} results for {count} records",
-                result.outcomes.len()
-            ))
-        }
+    /// Validates or compares lines.
+    async fn lines(&self, mode: Mode, body: &[u8], count: usize) -> Result<BatchResult, String> {
+        let route = self.route(mode, "");
+        let call = post(&route, LINES, body);
+        require_count(self.endpoint.retrying_up_to(ATTEMPTS, &call).await?, count)
+    }
+
+    fn route(&self, mode: Mode, more: &str) -> String {
+        format!("/import?mode={}{}{more}", mode.as_str(), self.options)
+    }
+}
+
+fn require_count(result: BatchResult, count: usize) -> Result<BatchResult, String> {
+    if result.outcomes.len() == count {
+        Ok(result)
+    } else {
+        Err(format!(
+            "the server returned {} results for {count} records",
+            result.outcomes.len()
+        ))
     }
 }

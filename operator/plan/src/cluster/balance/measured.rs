@@ -151,8 +151,11 @@ impl<'a> Measured<'a> {
         if free <= 0.0 {
             return Some(0);
         }
-        let expiring = self.usage.expiring_bytes_per_day as f64 * bytes / self.bytes().total().max(1.0);
-        let growth = Histogram(&self.usage.written_bytes_per_day).of(map, name) - expiring;
+        let part = bytes / self.bytes().total().max(1.0);
+        let expiring = part * self.usage.expiring_bytes_per_day as f64;
+        let weekly = Histogram(&self.usage.written_bytes_per_day).of(map, name) - expiring;
+        // The week's average hides a burst, and lacks imported history.
+        let growth = weekly.max(part * 24.0 * self.usage.grown_bytes_per_hour as f64);
         (growth > 0.0).then(|| (free / growth).min(FORECAST_DAYS_MAX) as u64)
     }
 

@@ -3,7 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use tim_crds::cluster::{BalancePlan, Database, PlannedMove, Range};
+use tim_crds::{
+    TimClusterSpec,
+    cluster::{BalancePlan, Database, PlannedMove, Range},
+};
 
 use super::measured::{BYTES_IGNORED, Measured, capacity, is_near};
 use crate::{
@@ -25,6 +28,13 @@ const SPARE_GAIN_MIN: f64 = 0.1;
 const SIZE_DRIFT_MAX: f64 = 0.25;
 /// The fixed cost of a step.
 const STEP_SECONDS: u64 = 2;
+
+/// Returns the fraction of a capacity beyond which a further database comes into use.
+pub(super) fn spare_threshold(spec: &TimClusterSpec) -> f64 {
+    let settings = spec.partitioning.balance.as_ref();
+    let percent = settings.and_then(|settings| settings.spare_threshold_percent);
+    f64::from(percent.unwrap_or(SPARE_THRESHOLD_PERCENT)) / 100.0
+}
 
 /// What a plan depends on.
 pub(super) struct Inputs<'a> {
@@ -76,11 +86,8 @@ impl<'a> Inputs<'a> {
         let Some(measured) = self.measured else {
             return is_planned;
         };
-        let spec = &self.observed.cluster.spec;
-        let settings = spec.partitioning.balance.as_ref();
-        let percent = settings.and_then(|settings| settings.spare_threshold_percent);
         let hysteresis = if is_planned { SPARE_HYSTERESIS } else { 1.0 };
-        let threshold = hysteresis * f64::from(percent.unwrap_or(SPARE_THRESHOLD_PERCENT)) / 100.0;
+        let threshold = hysteresis * spare_threshold(&self.observed.cluster.spec);
         let beyond = |weights: &Weights| -> f64 {
             let layout = match measured.assess(&self.map, weights) {
                 Verdict::Better(layout) => layout,

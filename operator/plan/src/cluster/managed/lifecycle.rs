@@ -10,14 +10,11 @@
 //! makes the databases from before it `Replaced`, which only their deletion ends.
 
 use jiff::SignedDuration;
-use tim_crds::{
-    Time,
-    cluster::{Database, DatabaseState as State},
-};
+use tim_crds::{Time, cluster::DatabaseState as State};
 
-use super::{Entry, Facts};
+use super::{Entry, Facts, growth};
 use crate::{
-    cluster::{backup, balance, layout},
+    cluster::backup,
     condition::whole_seconds,
     managed::{self, Ledger, Presence, is_active},
     restore::further_databases,
@@ -25,8 +22,6 @@ use crate::{
 
 /// How long an open database waits for the other new ones, so that one plan can fill them all.
 const BATCH_WAIT_MAX: SignedDuration = SignedDuration::from_mins(10);
-/// The name of the database with which growth is tried out. No real one can have it.
-const TRIAL_SPARE: &str = "(next)";
 
 pub(super) fn next(facts: &Facts<'_>) -> Ledger {
     let mut ledger = facts.inventory.ledger.clone();
@@ -105,12 +100,16 @@ fn follow(facts: &Facts<'_>, database: &mut Entry) -> bool {
 /// Returns how many databases should hold data. It falls only through an edit.
 fn wanted(facts: &Facts<'_>, ledger: &Ledger) -> u32 {
     let count = facts.spec.count;
-    let limit = facts.spec.max_count.unwrap_or(count).max(count);
+    let limit = growth::limit(facts);
     if count < ledger.count {
         return count;
     }
     let wanted = ledger.wanted.max(needed_by_restore(facts)).clamp(count, limit);
-    wanted + u32::from(wanted < limit && needs_another(facts, ledger, wanted))
+    if wanted == limit {
+        return wanted;
+    }
+    let lacking = growth::lacking(facts, ledger, wanted);
+    wanted.saturating_add(lacking).min(limit)
 }
 
 /// Returns the number of databases that a refused restore asks for, or 0.
@@ -123,35 +122,6 @@ fn needed_by_restore(facts: &Facts<'_>) -> u32 {
     let databases = facts.inventory.ledger.databases.iter();
     let given = databases.filter(|database| database.weight == Some(1)).count() as u32;
     further.map_or(0, |further| given.saturating_add(further))
-}
-
-/// Returns whether the balancer would use a spare, if it had one.
-fn needs_another(facts: &Facts<'_>, ledger: &Ledger, wanted: u32) -> bool {
-    let observed = facts.observed;
-    let active: Vec<&Entry> = ledger
-        .databases
-        .iter()
-        .filter(|database| is_active(database))
-        .collect();
-    // The previous one must have its data first. Until then the others still look too full.
-    let is_in_use = |database: &&Entry| database.state == State::Serving && facts.is_needed(database);
-    let plan = balance::stored(observed).and_then(|balance| balance.plan.as_ref());
-    if active.len() != wanted as usize
-        || !active.iter().all(is_in_use)
-        || plan.is_some_and(|plan| plan.started)
-    {
-        return false;
-    }
-    let mut trial = observed.clone();
-    trial.cluster.spec.databases.push(Database {
-        name: TRIAL_SPARE.to_owned(),
-        capacity: facts.spec.capacity.clone(),
-        spare: true,
-        ..Database::default()
-    });
-    let balance = layout::plan(&trial, facts.intent).balance;
-    let plan = balance.and_then(|balance| balance.plan);
-    plan.is_some_and(|plan| plan.layout.iter().any(|range| range.database == TRIAL_SPARE))
 }
 
 /// Makes the number of active databases of the spec's kind the wanted one.

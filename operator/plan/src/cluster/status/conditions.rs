@@ -149,6 +149,11 @@ fn progressing(type_: &'static str, picture: &StatusInputs<'_>) -> ConditionUpda
         .iter()
         .any(|node| !facts::is_healthy(node) && facts::is_starting(picture.observed, node));
     let stalled = picture.problems.iter().any(|problem| problem.stalls);
+    if let Some(reason) = &picture.work.layout.growth
+        && !stalled
+    {
+        return ConditionUpdate::yes(type_, "Growing", reason);
+    }
     let missing = !stalled && !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
     let moving =
         !picture.actions.is_empty() || picture.work.focus.is_some() || starting || missing || electing;

@@ -404,6 +404,8 @@ fn forecast_counts_down_and_a_spare_comes_into_use_for_good() {
     assert_eq!(days(&mut world), Some(72));
     world.usage().expiring_bytes_per_day = 2 * GIB;
     assert_eq!(days(&mut world), None);
+    world.usage().grown_bytes_per_hour = 2 * GIB;
+    assert_eq!(days(&mut world), Some(3));
     world.usage().bytes.fill(GIB * 13 / 10);
     assert_eq!(world.settle(), FIRST);
     world.report(Phase::Completed);

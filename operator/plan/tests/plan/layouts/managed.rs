@@ -138,20 +138,20 @@ fn database_that_starts_slowly_is_in_no_plan_and_stalls_only_after_its_deadline(
 }
 
 #[test]
-fn databases_are_added_one_at_a_time_up_to_the_limit_and_stay() {
+fn databases_are_added_at_once_up_to_the_limit_and_stay() {
     let mut site = Site::settled(json!({"count": 1, "maxCount": 4, "capacity": "400Gi"}));
     assert_eq!(site.states(), "db-1 Serving");
     site.world.usage().bytes.fill(3 * GIB);
-    for _ in 0..100 {
-        site.run(1);
-        assert!(site.objects.len() <= site.holders().len() + 1, "{:?}", site.log);
-    }
+    site.run(3);
+    assert_eq!((site.objects.len(), site.holders().len()), (3, 1));
+    assert!(site.condition("Progressing").starts_with("True db-2: "));
     site.settle();
-    assert_eq!(site.holders().len(), 3);
+    assert_eq!((site.objects.len(), site.holders().len()), (3, 3));
     site.world.usage().bytes.fill(9 * GIB);
     site.run(100);
     assert_eq!(site.objects.len(), 4);
     assert!(site.condition("Degraded").starts_with("True TIM-R143"));
+    assert!(site.condition("Stalled").starts_with("True TIM-R143"));
     site.world.usage().bytes.fill(GIB);
     site.settle();
     site.recreate();
@@ -160,6 +160,15 @@ fn databases_are_added_one_at_a_time_up_to_the_limit_and_stay() {
     site.edit("maxCount", json!(2));
     site.settle();
     assert_eq!(site.holders().len(), 2);
+}
+
+#[test]
+fn room_that_no_database_can_hold_does_not_use_up_the_limit() {
+    let mut site = Site::settled(json!({"count": 1, "maxCount": 9, "capacity": "400Gi"}));
+    site.world.usage().bytes[200] = 4_000 * GIB;
+    site.run(60);
+    assert!(site.objects.len() <= 3, "{:?}", site.log);
+    assert!(site.condition("Degraded").starts_with("True TIM-R143"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use serde_json::json;
-use tim_crds::cluster::DatabaseState;
+use tim_crds::cluster::{BalanceState, DatabaseState};
 use tim_plan::managed::{Ledger, is_same_kind, template_kind};
 
 use super::site::{Object, Site, template};
@@ -155,5 +155,39 @@ fn random_walks_lose_no_data_and_reach_the_spec() {
             walk.step();
         }
         walk.finish();
+    }
+}
+
+/// The dimensions are the size of each burst, the stage of the growth at which it comes, and the time that a
+/// new database needs.
+#[test]
+fn growth_within_the_limit_never_asks_for_an_administrator() {
+    for seed in 0..4 {
+        println!("seed {seed}");
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut site = Site::settled(json!({"count": 1, "maxCount": 8, "capacity": "400Gi"}));
+        site.delays = (random.random_range(0..4), random.random_range(0..6));
+        let mut bucket_bytes: u64 = 1 << 30;
+        for _ in 0..3 {
+            bucket_bytes += random.random_range(1_u64 << 28..1 << 31);
+            site.world.usage().bytes.fill(bucket_bytes);
+            for _ in 0..random.random_range(1..30) {
+                site.run(1);
+                let balance = site.status().balance.as_ref().unwrap();
+                assert!(
+                    balance.state != BalanceState::Halted && site.condition("Stalled").starts_with("False"),
+                    "{:#?}",
+                    site.status()
+                );
+            }
+        }
+        site.settle();
+        // A database takes 320 GiB, and there are 256 buckets. Uneven shares can need one more.
+        let needed = (256 * bucket_bytes).div_ceil(320 << 30) as usize;
+        assert!(
+            (needed..=needed + 1).contains(&site.holders().len()),
+            "{:?}",
+            site.log
+        );
     }
 }
