@@ -60,6 +60,9 @@ pub(crate) enum BackupCommand {
         /// The backup's directory, or `s3://BUCKET/PREFIX`.
         #[arg(long, value_name = "PLACE")]
         from: String,
+        /// Restore the newest whole backup below PLACE. Fails if it has backups of several clusters.
+        #[arg(long)]
+        newest: bool,
         /// Succeed without reading the backup if an earlier attempt of this restore, with the same PLACE and
         /// --id, has completed it.
         #[arg(long)]
@@ -228,6 +231,7 @@ impl BackupCommand {
                 Ok(Some(Output::of(&place, &manifest)))
             }
             Self::Restore {
+                newest,
                 if_empty,
                 id,
                 capacity,
@@ -246,7 +250,20 @@ impl BackupCommand {
                     bytes: capacity.iter().cloned().collect(),
                     spares: spare.clone(),
                 };
-                let manifest = restore(config, &place, id.as_deref(), *if_empty, skip, capacities).await?;
+                // Before the selection, so that pods which select different backups accept one result.
+                let identity = match id {
+                    Some(id) => format!("{place}\n{id}"),
+                    None => place.to_string(),
+                };
+                let mut config = Box::new(config.clone());
+                let mut place = place;
+                if *newest {
+                    place = tim_backup::newest(&place).await?;
+                    tracing::info!(%place, "selected the newest whole backup");
+                    config.backup = config.backup.at(&place.to_string())?;
+                }
+                let config = &*config;
+                let manifest = restore(config, &place, &identity, *if_empty, skip, capacities).await?;
                 let store = Store::new(store_config(config)?);
                 if manifest.is_some() || !import::is_present(config, &store) {
                     import::run(config, &store, withdrawals_from).await;
@@ -260,7 +277,7 @@ impl BackupCommand {
 async fn restore(
     config: &NodeConfig,
     place: &Place,
-    id: Option<&str>,
+    identity: &str,
     if_empty: bool,
     skip: Skip,
     capacities: Capacities,
@@ -271,9 +288,8 @@ async fn restore(
         return Err(Report::new(&storage::UNKNOWN_DATABASE, observed).into());
     }
     let store = store_config(config)?;
-    let identity = id.map_or_else(|| place.to_string(), |id| format!("{place}\n{id}"));
     let rules = account_rules(config, &store.keys);
-    let databases = Restore::new(store, &rules, dsns(config)?, limits(config), &identity);
+    let databases = Restore::new(store, &rules, dsns(config)?, limits(config), identity);
     let target = Target {
         cluster: cluster(config)?,
         databases: databases.map_err(|error| error.report())?,

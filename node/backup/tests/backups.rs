@@ -10,6 +10,8 @@ mod fit;
 mod format_1;
 #[path = "backups/model.rs"]
 mod model;
+#[path = "backups/newest.rs"]
+mod newest;
 #[path = "backups/ownership.rs"]
 mod ownership;
 #[path = "backups/refill.rs"]

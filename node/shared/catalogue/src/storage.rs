@@ -793,6 +793,15 @@ causes! {
         severity: Stays,
     }
 
+    RESTORE_ORIGIN_AMBIGUOUS = "TIM-S260" {
+        name: "restore_origin_ambiguous",
+        reason: "RestoreOriginAmbiguous",
+        what: "A restore of the newest backup has found backups of several clusters.",
+        why: "A cluster of that name was restored or created again, or runs in several Kubernetes clusters.",
+        meaning: "Nothing is restored, because the newest backup may be that of a copy or of an empty cluster.",
+        remedy: "add one of the listed IDs, as in spec.restore.from: NAMESPACE.NAME/ID, or name one backup",
+        severity: Stays,
+    }
     IMPORT_AWAITS_CAPACITY = "TIM-S265" {
         name: "import_awaits_capacity",
         reason: "ImportAwaitsCapacity",
