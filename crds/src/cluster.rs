@@ -99,7 +99,7 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("has(self.spec.managedDatabases) || has(self.spec.databases) && size(self.spec.databases) > 0 || !has(self.spec.storage.storageClassName) || has(oldSelf.spec.storage.storageClassName) && self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName || has(oldSelf.status) && has(oldSelf.status.storageSize) && oldSelf.status.storageSize == '0'").message(
         "TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced"
     ).field_path(".spec.storage.storageClassName"),
-    validation = Rule::new("!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))").message(
+    validation = Rule::new("!has(self.spec.restore) || has(oldSelf.spec.restore) && ((has(self.spec.restore.backupName) ? has(oldSelf.spec.restore.backupName) && self.spec.restore.backupName == oldSelf.spec.restore.backupName : !has(oldSelf.spec.restore.backupName)) && (has(self.spec.restore.from) ? has(oldSelf.spec.restore.from) && self.spec.restore.from == oldSelf.spec.restore.from : !has(oldSelf.spec.restore.from)) || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))").message(
         "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases"
     ).field_path(".spec.restore"),
     validation = Rule::new("has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) && has(oldSelf.status.restoredFrom)").message(
@@ -159,6 +159,18 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("!has(self.federation) || self.listeners.exists(l, l.name == 'directory') || self.listeners.all(l, l.port != 5085)").message(
         "TIM-C102 listeners: port 5085 is the default of the directory listener. try: another port, or list directory with a port of its own"
     ),
+    validation = Rule::new("!has(self.host) || !has(self.ingress) && !has(self.httpRoute)").message(
+        "TIM-C102 host cannot be combined with ingress or httpRoute, which name their own hosts"
+    ),
+    validation = Rule::new("!has(self.host) || self.listeners.all(l, l.name == 'client' || l.port != 443)").message(
+        "TIM-C102 listeners: with host, port 443 is the default of the client listener. try: another port"
+    ),
+    validation = Rule::new("!has(self.backup) || has(self.backup.s3) || has(self.objectStorage)").message(
+        "TIM-C102 backup needs a bucket. try: objectStorage, or backup.s3"
+    ),
+    validation = Rule::new("!has(self.restore) || has(self.restore.s3) || has(self.restore.from) && has(self.objectStorage)").message(
+        "TIM-C102 restore needs a bucket. try: restore.from with objectStorage, or restore.s3"
+    ),
     validation = Rule::new("!has(self.federation) || !has(self.dataCenter)").message(
         "TIM-C102 federation cannot be combined with dataCenter. try: separate TimClusters, with a standby host for each user"
     ),
@@ -202,6 +214,15 @@ pub struct TimClusterSpec {
     /// Node configuration overrides.
     #[serde(default, skip_serializing_if = "Config::is_empty")]
     pub config: Config,
+
+    /// Public DNS name. Short for a client listener on port 443, with a LoadBalancer and a certificate from
+    /// the operator's issuer. Skipped by `tim up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 253),
+        regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)+$")
+    )]
+    pub host: Option<String>,
 
     /// Client, admin, border and directory listeners. One that is left out has its default port, which no
     /// other may use.
@@ -286,6 +307,11 @@ pub struct TimClusterSpec {
     /// restart.
     #[serde(default, skip_serializing_if = "Presence::is_empty")]
     pub presence: Presence,
+
+    /// One bucket for attachments and for nightly incremental backups, which are kept for 7 days. Short for
+    /// `attachments` and `backup`, whose fields override it. Skipped by `tim up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_storage: Option<Box<S3>>,
 
     /// The storage for attachments. By default, `tim up` uses a local directory, and on Kubernetes uploads
     /// are disabled. A change triggers a rolling restart and does not move existing files.

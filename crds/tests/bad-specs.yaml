@@ -14,6 +14,21 @@
   message: "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases"
   old: {}
   spec: {restore: {backupName: monday, s3: {bucket: b, credentialsSecretRef: {name: keys}}}}
+- name: restore by origin without a bucket
+  message: "TIM-C102 restore needs a bucket. try: restore.from with objectStorage, or restore.s3"
+  spec: {restore: {from: default.chat}}
+- name: named backup of an origin without its ID
+  message: "TIM-C102 restore.backupName needs the ID in from. try: from: NAMESPACE.NAME/ID, as in the backup's place"
+  spec: {restore: {from: default.chat, backupName: monday}, objectStorage: {bucket: b, credentials: Instance}}
+- name: backup without a bucket
+  message: "TIM-C102 backup needs a bucket. try: objectStorage, or backup.s3"
+  spec: {backup: {verifyIntervalHours: 24}}
+- name: host beside an Ingress
+  message: "TIM-C102 host cannot be combined with ingress or httpRoute, which name their own hosts"
+  spec: {host: chat.example.com, ingress: {host: chat.example.com}}
+- name: admin listener on the port of host
+  message: "TIM-C102 listeners: with host, port 443 is the default of the client listener. try: another port"
+  spec: {host: chat.example.com, listeners: [{name: admin, port: 443}]}
 - name: unfinished restore removed
   message: "TIM-C104 restore cannot be removed before it is complete, or the cluster would start empty. try: correct it, or delete the TimCluster"
   old: {restore: {backupName: monday, s3: {bucket: b, credentialsSecretRef: {name: keys}}}}

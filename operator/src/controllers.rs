@@ -287,6 +287,8 @@ fn uses(cluster: &TimCluster, secret: &PartialObjectMeta<Secret>) -> bool {
             && (name.starts_with(&tim_plan::managed::object_name(cluster, "db-"))
                 || name == tim_plan::managed::objects::ledger_name(cluster))
         || tim_plan::names::last_working_secret(&cluster.name_any()) == name
+        || tim_plan::names::host_certificate(&cluster.name_any()) == name
+        || tim_plan::names::object_storage_secret(&cluster.name_any()) == name
         || tim_plan::names::databases_secret(&cluster.name_any()) == name
         || tim_plan::names::federation_settings_secret(&cluster.name_any()) == name
         || tim_plan::names::is_config_secret(&cluster.name_any(), &name)

@@ -21,6 +21,10 @@ pub(crate) fn resource(kind: &str) -> Option<ApiResource> {
             let route = GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", kind);
             Some(ApiResource::from_gvk_with_plural(&route, "httproutes"))
         }
+        "Certificate" => {
+            let certificate = GroupVersionKind::gvk("cert-manager.io", "v1", kind);
+            Some(ApiResource::from_gvk_with_plural(&certificate, "certificates"))
+        }
         _ => None,
     }
 }

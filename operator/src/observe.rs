@@ -7,6 +7,7 @@ mod packed;
 mod pods;
 mod present;
 mod references;
+mod short_forms;
 mod snapshot;
 
 pub(crate) use cache::Cache;
@@ -53,13 +54,15 @@ pub(crate) struct ObservedCluster {
 pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<ObservedCluster, Failure> {
     let (snapshot, cached) = read(context, cluster).await?;
     let set = snapshot.stateful_set.as_ref();
-    let cluster = &*tim_plan::adoption::with_finished_restore(cluster, set.map(|set| &set.metadata));
-    let cluster = &*snapshot.managed.inventory.merge(cluster);
+    let expanded = short_forms::expanded(context, cluster, set, snapshot.recorded_id.as_deref());
+    let expansion = tim_plan::short_forms::changes(&cluster.spec, &expanded.spec);
+    let cluster = &*snapshot.managed.inventory.merge(&expanded);
     let on_workload = set.and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE));
     let default_image = intent::pinned_image(cluster, on_workload.map(String::as_str))
         .unwrap_or(&context.default_image)
         .to_owned();
     let mut desired = objects::desired(cluster, &default_image, &snapshot.config_secrets);
+    desired.add_short_forms(cluster, &context.platform);
     let claim = set.and_then(present::claim_template);
     let claim_differs = claim.is_some_and(|claim| desired.keep_claim_template(cluster, claim));
     let (nodes, addresses) = nodes(context, cluster, &snapshot).await;
@@ -99,7 +102,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
             .collect(),
         federation,
         access: Default::default(),
-        kubernetes: kubernetes(cluster, &snapshot, &desired),
+        kubernetes: kubernetes(cluster, &snapshot, &desired, expansion),
         cluster: cluster.clone(),
     };
     last_working::apply(&mut observed, &mut desired, &snapshot.mounted);
@@ -128,7 +131,12 @@ async fn read(context: &Context, cluster: &TimCluster) -> Result<(Arc<Snapshot>,
     Ok((snapshot, false))
 }
 
-fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> Kubernetes {
+fn kubernetes(
+    cluster: &TimCluster,
+    snapshot: &Snapshot,
+    desired: &Desired,
+    expansion: Option<String>,
+) -> Kubernetes {
     let set = snapshot.stateful_set.as_ref();
     let template = set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
     let specs = snapshot.pods.values().filter_map(|pod| pod.spec.as_ref());
@@ -150,6 +158,8 @@ fn kubernetes(cluster: &TimCluster, snapshot: &Snapshot, desired: &Desired) -> K
     Kubernetes {
         failed: Vec::new(),
         fallback: None,
+        expansion,
+        host: short_forms::host(cluster, snapshot),
         template_revision: set.and_then(|set| {
             let metadata = set.spec.as_ref()?.template.metadata.as_ref()?;
             metadata.labels.as_ref()?.get(labels::LABEL_REVISION).cloned()

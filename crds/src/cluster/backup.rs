@@ -17,10 +17,11 @@ use crate::Time;
 )]
 pub struct Backup {
     /// Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups
-    /// where they are.
-    pub s3: S3,
+    /// where they are. Defaults to `objectStorage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3>,
     /// Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,
-    /// backups are taken only on request.
+    /// backups are taken nightly with `objectStorage`, and otherwise only on request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(max = 128),
@@ -42,6 +43,18 @@ pub struct Backup {
     pub verify_interval_hours: Option<u32>,
 }
 
+impl Default for Backup {
+    fn default() -> Self {
+        Self {
+            s3: None,
+            schedule: None,
+            retention: None,
+            timeout_seconds: timeout_seconds(),
+            verify_interval_hours: None,
+        }
+    }
+}
+
 fn timeout_seconds() -> u32 {
     21_600
 }
@@ -60,17 +73,40 @@ pub struct Retention {
 }
 
 /// The backup that a new cluster starts from.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(
+    validation = Rule::new("!has(self.from) || !has(self.backupName) || self.from.contains('/')").message(
+        "TIM-C102 restore.backupName needs the ID in from. try: from: NAMESPACE.NAME/ID, as in the backup's place"
+    )
+)]
 pub struct Restore {
-    /// Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup.
+    /// The cluster whose backups are in `objectStorage`, as NAMESPACE.NAME or its `clusterId`. If several
+    /// clusters had that name, add a slash and the `status.objectStorageId` of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 128),
+        regex(pattern = r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?(/[0-9a-f]+)?$")
+    )]
+    pub from: Option<String>,
+    /// Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup. If omitted,
+    /// the newest whole backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253), regex(pattern = r"^[-A-Za-z0-9_][-A-Za-z0-9_.]*$"))]
-    pub backup_name: String,
-    /// Bucket that holds the backup. Read access is enough.
-    pub s3: S3,
+    pub backup_name: Option<String>,
+    /// Bucket that holds the backup. Read access is enough. Defaults to `objectStorage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3>,
     /// Restores a damaged backup without its damaged parts. If omitted, any damage fails the restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_damaged: Option<SkipDamaged>,
+}
+
+impl Restore {
+    /// Returns the backup as the status names it.
+    pub fn shown_name(&self) -> &str {
+        self.backup_name.as_deref().unwrap_or("(newest)")
+    }
 }
 
 /// The damaged parts of a backup that a restore may leave out.

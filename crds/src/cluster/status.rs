@@ -107,6 +107,15 @@ pub struct TimClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub restored_from: Option<String>,
+    /// The address that `spec.host` gives clients. The condition `HostReady` reports what it lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// The ID in the cluster's prefixes in `spec.objectStorage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object_storage_id: Option<String>,
+    /// The fields of the spec that its short forms change, as JSON. `kubectl tim expand` shows the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expansion: Option<String>,
     /// Replication to each other data centre, as the nodes last reported it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]

@@ -139,7 +139,7 @@ impl Source {
         self.check_names(&clusters)?;
         let names: Vec<String> = clusters.iter().map(|(cluster, _)| cluster.name_any()).collect();
         let with_related = |(mut cluster, origin): (TimCluster, Origin)| {
-            let backup = crate::backup_fields::remove(&mut cluster, &origin).map_err(Problems::from)?;
+            let removed = crate::kubernetes_fields::remove(&mut cluster, &origin).map_err(Problems::from)?;
             crate::inline::check(&cluster, &origin).map_err(Problems::from)?;
             crate::inline::check_secrets(&cluster, &shared.secrets).map_err(SourceError::Refused)?;
             let mut repartitions = shared.repartitions.clone();
@@ -153,7 +153,7 @@ impl Source {
                 origin,
                 repartitions,
                 secrets: shared.secrets.clone(),
-                skipped: shared.skipped.iter().cloned().chain(backup).collect(),
+                skipped: shared.skipped.iter().cloned().chain(removed).collect(),
                 forces_replicas: false,
             })
         };

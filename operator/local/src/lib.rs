@@ -7,7 +7,6 @@
 
 mod access;
 mod assignment;
-mod backup_fields;
 pub mod certificates;
 pub mod changes;
 pub mod control;
@@ -20,6 +19,7 @@ pub mod exposure;
 mod federation;
 pub mod file;
 mod inline;
+mod kubernetes_fields;
 pub mod launch;
 pub mod load;
 pub mod lock;

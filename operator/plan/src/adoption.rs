@@ -78,7 +78,9 @@ pub fn with_finished_restore<'a>(
                 .as_ref()?
                 .get(labels::ANNOTATION_RESTORED_FROM)
         });
-    if unfinished_restore(cluster).is_none_or(|restore| Some(&restore.backup_name) != recorded) {
+    if unfinished_restore(cluster)
+        .is_none_or(|restore| Some(restore.shown_name()) != recorded.map(String::as_str))
+    {
         return Cow::Borrowed(cluster);
     }
     let mut restored = cluster.clone();

@@ -11,6 +11,7 @@ mod deletion;
 mod disruption;
 mod facts;
 mod federation;
+mod host;
 mod layout;
 mod lost;
 mod managed;

@@ -56,6 +56,7 @@ pub(crate) fn of_setting(setting: &str) -> Option<&'static str> {
 pub(crate) fn of_object(id: &ObjectId) -> Option<&'static str> {
     Some(match id.kind.as_str() {
         "Service" if !id.name.ends_with(&names::nodes_service("")) => "spec.listeners",
+        "Certificate" => "spec.host, which needs cert-manager",
         "Ingress" => "spec.ingress",
         "HTTPRoute" => "spec.httpRoute",
         "NetworkPolicy" => "spec.networkPolicy",

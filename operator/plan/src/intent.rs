@@ -129,6 +129,9 @@ fn restarting_settings(
         ingress: _,
         listeners: _,
         restore: _,
+        // These count through the fields that they expand into.
+        host: _,
+        object_storage: _,
         // These are immutable, or reach running nodes.
         acknowledged_rewind: _,
         cluster_id: _,

@@ -47,6 +47,7 @@ pub mod replace_request;
 pub mod restore;
 pub mod restrictions;
 pub mod secret_files;
+pub mod short_forms;
 pub mod steps;
 pub mod trust;
 

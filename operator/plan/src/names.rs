@@ -103,6 +103,16 @@ pub fn recovery_secret(cluster: &str) -> String {
     format!("{cluster}-recovery")
 }
 
+/// The Certificate of `spec.host`, and its Secret.
+pub fn host_certificate(cluster: &str) -> String {
+    format!("{cluster}-host-tls")
+}
+
+/// The Secret with the ID of the cluster's prefixes in `spec.objectStorage`. It outlives the TimCluster.
+pub fn object_storage_secret(cluster: &str) -> String {
+    format!("{cluster}-object-storage")
+}
+
 /// A node's volume claim, as the StatefulSet names it.
 pub fn volume_claim(node: &str) -> String {
     format!("data-{node}")

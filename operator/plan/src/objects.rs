@@ -5,6 +5,7 @@
 //! unchanged.
 
 mod backup;
+mod certificate;
 mod config;
 mod data_center;
 mod databases;
@@ -38,6 +39,8 @@ use crate::{
     last_working::Inputs,
     names,
     observed::{Dsn, Node},
+    platform::Platform,
+    short_forms,
 };
 pub(crate) use config::NODE_TOML;
 pub(crate) use config::texts as config_texts;
@@ -189,6 +192,20 @@ impl Desired {
             self.objects.insert(id_of(&secret), sealed(cluster, secret));
         }
         resolved
+    }
+
+    /// Adds the objects that the short forms of an expanded cluster need.
+    pub fn add_short_forms(&mut self, cluster: &TimCluster, platform: &Platform) {
+        if let Some(issuer) = &platform.issuer
+            && let Some(object) = certificate::certificate(cluster, issuer)
+        {
+            self.objects.insert(id_of(&object), sealed(cluster, object));
+        }
+        if let Some(id) = short_forms::id_to_record(cluster) {
+            let name = names::object_storage_secret(cluster.metadata.name.as_deref().unwrap_or_default());
+            let data = SecretData::from([(short_forms::ID_KEY.to_owned(), id.into_bytes())]);
+            self.add_secret(cluster, &name, &data, true);
+        }
     }
 
     /// Adds a Secret that the cluster owns.

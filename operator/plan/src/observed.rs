@@ -99,6 +99,20 @@ pub struct Kubernetes {
     pub template_revision: Option<String>,
     /// Set by [`crate::last_working::apply`] once nodes have served.
     pub fallback: Option<Fallback>,
+    /// See [`crate::short_forms::changes`].
+    pub expansion: Option<String>,
+    pub host: Host,
+}
+
+/// What other controllers report about the objects of `spec.host`.
+#[derive(Debug, Clone, Default)]
+pub struct Host {
+    /// Why the Certificate is not ready, as its conditions say.
+    pub certificate_message: Option<String>,
+    /// The IP address or host name of the clients' load balancer.
+    pub address: Option<String>,
+    /// The latest warning about its Service.
+    pub address_warning: Option<String>,
 }
 
 /// The pod template and the Secrets that last worked.

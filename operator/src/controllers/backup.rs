@@ -87,6 +87,7 @@ async fn step(backup: Arc<TimBackup>, context: Arc<Context>) -> Result<Action, F
     let clusters = Api::<TimCluster>::namespaced(context.client.clone(), &namespace);
     let cluster = clusters.get_opt(name).await;
     let cluster = cluster.map_err(Failure::api(format!("read TimCluster {name}")))?;
+    let cluster = cluster.map(|cluster| tim_plan::short_forms::expand(&cluster, &context.platform));
     let mut nodes = match &cluster {
         Some(cluster) => nodes(&context, cluster).await?,
         None => Nodes::default(),

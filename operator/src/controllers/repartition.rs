@@ -87,6 +87,7 @@ async fn cluster_of(context: &Context, repartition: &TimRepartition) -> Result<O
     )
     .get_opt(name)
     .await
+    .map(|found| found.map(|cluster| tim_plan::short_forms::expand(&cluster, &context.platform)))
     .map_err(Failure::api(format!("read TimCluster {name}")))
 }
 

@@ -12,10 +12,10 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
-use tim_plan::names;
 use tim_plan::objects::{CONFIG_COMPONENT, Desired};
 use tim_plan::observed::{Present, Workload};
 use tim_plan::ownership::Ownership;
+use tim_plan::{names, short_forms};
 
 /// Reads the objects whose names the operator uses. Other objects are ignored, whatever their labels or
 /// owners.
@@ -44,11 +44,20 @@ pub(super) async fn read(
         }
     }
     let spec = &cluster.spec;
-    for (kind, is_wanted) in [
-        ("Ingress", spec.ingress.is_some()),
-        ("HTTPRoute", spec.http_route.is_some()),
-    ] {
-        let id = ObjectId::new(kind, names::route(&name));
+    let mut optional = vec![
+        ("Ingress", names::route(&name), spec.ingress.is_some()),
+        ("HTTPRoute", names::route(&name), spec.http_route.is_some()),
+    ];
+    // Without an issuer, the chart grants no access to Certificates.
+    if context.platform.issuer.is_some() {
+        optional.push(("Certificate", names::host_certificate(&name), spec.host.is_some()));
+    }
+    // An object that is found but not desired is deleted, and this one must stay.
+    if short_forms::id_to_record(cluster).is_some() {
+        optional.push(("Secret", names::object_storage_secret(&name), true));
+    }
+    for (kind, object_name, is_wanted) in optional {
+        let id = ObjectId::new(kind, object_name);
         match live_object(context, &namespace, &id).await {
             Ok(object) => found.extend(object.map(|object| (id, object))),
             // A handwritten Role need not cover kinds that the spec does not use.

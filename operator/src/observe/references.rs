@@ -178,7 +178,7 @@ pub(super) async fn secret(
         .map_err(Failure::api(format!("read Secret {name}")))
 }
 
-fn text(secret: &Secret, key: &str) -> Option<String> {
+pub(super) fn text(secret: &Secret, key: &str) -> Option<String> {
     let bytes = secret.data.as_ref()?.get(key)?;
     let text = String::from_utf8(bytes.0.clone()).ok()?;
     (!text.trim().is_empty()).then_some(text)

@@ -1,6 +1,6 @@
 //! Reads everything that belongs to one cluster from the API server.
 
-use super::{ManagedDatabases, pods, present, references, selector};
+use super::{ManagedDatabases, pods, present, references, selector, short_forms};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::secrets::ClusterSecrets;
@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use tim_crds::cluster::ListenerName;
 use tim_crds::{TimBackup, TimCluster, TimRepartition};
 use tim_plan::action::ObjectId;
-use tim_plan::adoption::with_finished_restore;
 use tim_plan::objects::DatabaseSecrets;
 use tim_plan::observed::{ListenerCertificate, Warning};
 use tim_plan::ownership::Ownership;
@@ -27,6 +26,8 @@ const EVENTS_MAX: u32 = 100;
 #[derive(Clone, Default)]
 pub(crate) struct Snapshot {
     pub(crate) secrets: ClusterSecrets,
+    /// See [`short_forms::recorded_id`].
+    pub(super) recorded_id: Option<String>,
     pub(super) databases: DatabaseSecrets,
     pub(crate) managed: ManagedDatabases,
     pub(super) mounted: tim_plan::last_working::Sources,
@@ -62,8 +63,9 @@ impl Snapshot {
             .get_opt(&names::workload(&name))
             .await
             .map_err(Failure::api(format!("read StatefulSet {name}")))?;
+        let recorded_id = short_forms::recorded_id(context, cluster).await?;
         // First, because an unfinished restore sets the managed databases aside.
-        let cluster = &*with_finished_restore(cluster, stateful_set.as_ref().map(|set| &set.metadata));
+        let cluster = &short_forms::expanded(context, cluster, stateful_set.as_ref(), recorded_id.as_deref());
         let managed = ManagedDatabases::read(context, cluster).await?;
         let cluster = &*managed.inventory.merge(cluster);
         let pods = Api::<Pod>::namespaced(client(), &namespace)
@@ -92,6 +94,7 @@ impl Snapshot {
             repartitions: references::repartitions(context, cluster).await?,
             backups: references::backups(context, cluster).await?,
             neighbours: references::neighbours(context, cluster).await?,
+            recorded_id,
             managed,
             stateful_set,
             pods,
@@ -105,8 +108,13 @@ impl Snapshot {
         if let Some(previous) = set.and_then(|set| tim_plan::provided_key::previous_location(cluster, set)) {
             snapshot.secrets.check_move(context, cluster, &previous).await?;
         }
-        let waiting = snapshot.waiting();
+        let mut waiting = snapshot.waiting();
+        waiting.extend(short_forms::service_without_address(cluster, &snapshot));
         snapshot.has_waiting_objects = !waiting.is_empty() || snapshot.managed.is_polled();
+        // A Certificate is not watched, and its status explains a missing Secret.
+        let client_certificate = snapshot.listener_certificates.get(&ListenerName::Client);
+        snapshot.has_waiting_objects |=
+            cluster.spec.host.is_some() && client_certificate == Some(&ListenerCertificate::SecretMissing);
         snapshot.has_name_conflict = snapshot.has_name_conflict(cluster);
         snapshot.drop_managed_fields();
         for uid in waiting {
@@ -189,6 +197,7 @@ impl Snapshot {
         let is_needed = |id: &ObjectId| match id.kind.as_str() {
             "Ingress" => cluster.spec.ingress.is_some(),
             "HTTPRoute" => cluster.spec.http_route.is_some(),
+            "Certificate" => cluster.spec.host.is_some(),
             "NetworkPolicy" => cluster.spec.network_policy.enabled,
             "Service" if id.name == names::border_service(&name) => {
                 cluster.spec.has_listener(ListenerName::Border)

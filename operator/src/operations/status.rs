@@ -172,12 +172,12 @@ fn restore(cluster: &TimCluster, status: &TimClusterStatus) -> Option<Operation>
     let is_restoring = |status: &TimClusterStatus| {
         condition(status, "Restoring").is_some_and(|restoring| restoring.status == "True")
     };
-    let name = &cluster
+    let name = cluster
         .spec
         .restore
         .as_ref()
         .filter(|_| is_restoring(status))?
-        .backup_name;
+        .shown_name();
     let failure = restore_failure(status);
     if failure.is_some() && cluster.status.as_ref().is_some_and(is_restoring) {
         return None;
@@ -193,7 +193,7 @@ fn restore(cluster: &TimCluster, status: &TimClusterStatus) -> Option<Operation>
     let message = status.phase_reason.as_deref().unwrap_or_default();
     Some(Operation {
         kind: Kind::Restore,
-        subject: name.clone(),
+        subject: name.to_owned(),
         id,
         since,
         wait: Wait::new("Restoring", message, failure.is_some()),

@@ -20,6 +20,7 @@ pub mod kubernetes;
 pub mod kubernetes_backup;
 pub mod kubernetes_databases;
 pub mod kubernetes_exposure;
+pub mod kubernetes_host;
 pub mod kubernetes_keys;
 pub mod kubernetes_restore;
 pub mod kubernetes_rollout;
@@ -49,6 +50,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         kubernetes_exposure::ALL,
         kubernetes_restore::ALL,
         kubernetes_keys::ALL,
+        kubernetes_host::ALL,
         command_line::ALL,
         administration::ALL,
     ]

@@ -60,7 +60,7 @@ pub(super) fn restored_from(observed: &Observed) -> Option<String> {
     let revision = Intent::of(observed).revision;
     let mut nodes = observed.nodes.iter();
     let has_started = nodes.any(|node| node.report.is_some() && node.revision == revision);
-    has_started.then(|| restore.backup_name.clone())
+    has_started.then(|| restore.shown_name().to_owned())
 }
 
 pub(super) fn restore_condition(observed: &Observed) -> Option<ConditionUpdate> {
@@ -84,7 +84,7 @@ pub(super) fn restore_condition(observed: &Observed) -> Option<ConditionUpdate> 
             format!("started from backup {name}"),
         ));
     }
-    let name = &observed.cluster.spec.restore.as_ref()?.backup_name;
+    let name = observed.cluster.spec.restore.as_ref()?.shown_name();
     let message = format!("no node starts before backup {name} is restored; see the Ready condition");
     Some(ConditionUpdate::yes("Restoring", "Restoring", message))
 }
@@ -148,7 +148,10 @@ pub(super) fn lasting_failure(cluster: &TimCluster, failure: &Report) -> Option<
         (
             "spec.restore.s3",
             paths::RESTORE,
-            restore.s3.credentials_secret_ref.as_ref(),
+            restore
+                .s3
+                .as_ref()
+                .and_then(|s3| s3.credentials_secret_ref.as_ref()),
         ),
         (
             secret_files::S3.field,
@@ -178,6 +181,7 @@ pub(super) fn lasting_failure(cluster: &TimCluster, failure: &Report) -> Option<
         storage::BACKUP_INCOMPATIBLE.code,
         storage::BACKUP_LACKS_DATA.code,
         storage::BACKUP_NOT_FOUND.code,
+        storage::RESTORE_ORIGIN_AMBIGUOUS.code,
         storage::RESTORE_STORE_FOREIGN.code,
         storage::RESTORE_TARGET_NOT_EMPTY.code,
     ];

@@ -334,6 +334,10 @@ fn databases(observed: &Observed, problems: &mut Vec<Problem>) {
 /// wait for them.
 fn listener_certificates(observed: &Observed, problems: &mut Vec<Problem>) {
     for (listener, secret) in observed.cluster.spec.certificate_secrets() {
+        if let Some(report) = super::host::missing_certificate(observed, listener) {
+            problems.push(Problem::blocking(Area::Certificates, report));
+            continue;
+        }
         let (cause, reason) = match observed.listener_certificates.get(&listener) {
             None | Some(ListenerCertificate::SecretMissing) => (
                 &node::LISTENER_CERTIFICATE_UNUSABLE,

@@ -111,6 +111,9 @@ pub(super) fn build(
         storage_key: storage_key::status(observed, before.storage_key),
         backup: work.backup.summary.clone(),
         restored_from: super::backup::restored_from(observed),
+        url: crate::short_forms::url(&observed.cluster),
+        object_storage_id: crate::short_forms::object_storage_id(&observed.cluster),
+        expansion: observed.kubernetes.expansion.clone(),
         data_centers: data_centers::of(observed, &before.data_centers),
         federation: federation::status(observed),
     }

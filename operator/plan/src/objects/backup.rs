@@ -61,8 +61,8 @@ pub(super) fn files(cluster: &TimCluster, node_toml: &str) -> Result<Vec<(String
         .spec
         .backup
         .iter()
-        .map(|backup| (&DESTINATION, &backup.s3));
-    let origin = unfinished_restore(cluster).map(|restore| (&ORIGIN, &restore.s3));
+        .filter_map(|backup| Some((&DESTINATION, backup.s3.as_ref()?)));
+    let origin = unfinished_restore(cluster).and_then(|restore| Some((&ORIGIN, restore.s3.as_ref()?)));
     destination
         .chain(origin)
         .map(|(bucket, s3)| Ok((bucket.file.to_owned(), bucket.render(s3, node_toml)?)))
@@ -79,8 +79,10 @@ pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
     };
     // Once restored, a database that is lost later must be reported, not silently refilled from an old
     // backup.
-    if let Some(restore) = unfinished_restore(cluster) {
-        let mut container = restore_container(pod["containers"][index].clone(), restore);
+    if let Some(restore) = unfinished_restore(cluster)
+        && let Some(s3) = &restore.s3
+    {
+        let mut container = restore_container(pod["containers"][index].clone(), restore, s3);
         // A variable, because a node of an earlier release would refuse the flag.
         let id = restore_id(cluster).map(|id| ("TIM_RESTORE_ID", id.to_owned()));
         for (name, value) in id.into_iter().chain(capacity_variables(&cluster.spec)) {
@@ -88,29 +90,30 @@ pub(super) fn add_to_pod(source: &Source<'_>, pod: &mut Value) {
         }
         // Last, so that a database proxy in a sidecar is already running.
         push(&mut pod["initContainers"], container);
-        push(&mut pod["volumes"], ORIGIN.volume(source, &restore.s3));
+        push(&mut pod["volumes"], ORIGIN.volume(source, s3));
     }
-    if let Some(backup) = &cluster.spec.backup {
+    if let Some(backup) = &cluster.spec.backup
+        && let Some(s3) = &backup.s3
+    {
         DESTINATION.mount(&mut pod["containers"][index]);
-        push(&mut pod["volumes"], DESTINATION.volume(source, &backup.s3));
+        push(&mut pod["volumes"], DESTINATION.volume(source, s3));
     }
 }
 
 /// One pod restores while the others wait. With `--if-empty`, they accept its result.
-fn restore_container(mut container: Value, restore: &Restore) -> Value {
+fn restore_container(mut container: Value, restore: &Restore, s3: &S3) -> Value {
     if let Some(fields) = container.as_object_mut() {
         fields.retain(|field, _| !ONLY_FOR_NODE.contains(&field.as_str()));
     }
-    let prefix = restore
-        .s3
-        .prefix
-        .as_deref()
-        .unwrap_or_default()
-        .trim_end_matches('/');
-    let mut segments = vec![restore.s3.bucket.as_str(), prefix, restore.backup_name.as_str()];
+    let prefix = s3.prefix.as_deref().unwrap_or_default().trim_end_matches('/');
+    let name = restore.backup_name.as_deref().unwrap_or_default();
+    let mut segments = vec![s3.bucket.as_str(), prefix, name];
     segments.retain(|segment| !segment.is_empty());
     let place = format!("s3://{}", segments.join("/"));
     let mut words = vec!["restore", "--if-empty", "--from", place.as_str()];
+    if restore.backup_name.is_none() {
+        words.push("--newest");
+    }
     if let Some(parts) = restore.skip_damaged {
         let flag = match parts {
             SkipDamaged::Attachments => "--skip-damaged=attachments",

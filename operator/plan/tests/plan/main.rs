@@ -18,6 +18,7 @@ mod pacing;
 mod pages;
 mod rollouts;
 mod scenarios;
+mod short_forms;
 mod storage_key;
 mod volumes;
 mod walks;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use tim_crds::document::{Object, read};
-use tim_plan::objects::desired;
+use tim_plan::{objects::desired, platform::Platform, short_forms::expand};
 
 /// The header that the examples omit before `spec`.
 const FRONT: &str =
@@ -48,6 +48,7 @@ fn documented_resources_are_valid() -> anyhow::Result<()> {
                 let Object::Cluster(cluster) = document.object else {
                     continue;
                 };
+                let cluster = expand(&cluster, &Platform::default());
                 let made = desired(&cluster, "tim:1", &BTreeMap::new());
                 let problem = made.problem();
                 anyhow::ensure!(problem.is_none(), "{file}: {problem:?}\n{text}");

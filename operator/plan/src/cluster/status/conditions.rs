@@ -39,6 +39,10 @@ pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condit
     ];
     judgements.extend(picture.work.rollout.conditions());
     judgements.extend(super::unused::condition(picture.observed));
+    judgements.extend(crate::cluster::host::condition(
+        picture.observed,
+        picture.problems,
+    ));
     judgements.extend(picture.work.backup.health.clone());
     judgements.extend(crate::cluster::backup::restore_condition(picture.observed));
     judgements.extend(super::data_centers::in_sync(picture.observed));

@@ -127,9 +127,9 @@ fn only_a_changed_bucket_or_backup_name_replaces_pods() {
     let first = revision(&cluster);
     cluster.spec.backup.as_mut().unwrap().schedule = Some("@daily".into());
     assert_eq!(revision(&cluster), first);
-    cluster.spec.backup.as_mut().unwrap().s3.prefix = None;
+    cluster.spec.backup.as_mut().unwrap().s3.as_mut().unwrap().prefix = None;
     let second = revision(&cluster);
-    cluster.spec.restore.as_mut().unwrap().backup_name = "tuesday".into();
+    cluster.spec.restore.as_mut().unwrap().backup_name = Some("tuesday".into());
     assert!(second != first && revision(&cluster) != second);
 }
 
