@@ -8,6 +8,7 @@ mod bulk_import;
 mod chat;
 mod groups;
 mod network;
+mod production;
 mod repair;
 mod repartition;
 mod reports;
@@ -29,6 +30,7 @@ pub use bench::{BenchArguments, BenchClients, BenchEncoding, BenchLoad, BenchPha
 pub use bulk_import::BulkImportArguments;
 pub use chat::{ChatArguments, ExportArguments, ImportArguments, LoginArguments};
 pub use network::{FindArguments, JoinArguments, NetworkAction, NetworkArguments};
+pub use production::{ExpandArguments, PrepareArguments};
 pub use repair::{DeclareRestoreArguments, RepairArguments};
 pub use repartition::{
     ConfirmedArguments, ControlArguments, CutoverChoice, DatabaseAction, DatabaseArguments, DeleteArguments,

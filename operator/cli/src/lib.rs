@@ -217,6 +217,8 @@ async fn act(terminal: &Terminal, global: &Global, plugin: bool, verb: Verb) -> 
         Verb::Rotate(rotate) => verbs::rotate::run(terminal, global, plugin, &rotate).await,
         Verb::Backup(backup) => verbs::backup::run(terminal, global, plugin, &backup).await,
         Verb::Restore(restore) => verbs::backup::restore(terminal, global, &restore).await,
+        Verb::Prepare(it) => verbs::backup::prepare(terminal, global, &it).await,
+        Verb::Expand(it) => verbs::expand::run(terminal, global, &it).await,
         Verb::Secret(secret) => verbs::secret::run(terminal, global, plugin, &secret).await,
         Verb::Chat(chat) => Box::pin(chat::run(terminal, global, &chat)).await,
         Verb::Network(network) => chat::network(terminal, global, &network).await,

@@ -11,6 +11,7 @@ pub mod completion;
 pub mod database;
 pub mod demo;
 pub mod down;
+pub mod expand;
 pub mod explain;
 pub mod help;
 pub mod invitations;

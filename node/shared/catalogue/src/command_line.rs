@@ -463,4 +463,13 @@ causes! {
         remedy: "choose another cluster name or directory, or delete the existing key if nothing needs it",
         severity: Stays,
     }
+    SAVED_KEY_MISSING = "TIM-L215" {
+        name: "saved_key_missing",
+        reason: "SavedKeyMissing",
+        what: "The storage key of a cluster with data is neither in its Secret nor in the given directory.",
+        why: "The manifest has spec.restore or the cluster has run, and --keys names another directory than before.",
+        meaning: "No key was generated, because it would not decrypt the data.",
+        remedy: "name the directory with the saved keys, or fill it with tim backup recover-keys --to DIRECTORY",
+        severity: Stays,
+    }
 }

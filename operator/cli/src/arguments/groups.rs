@@ -12,7 +12,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Run a cluster", &["up", "down", "scale", "rebalance", "url"]),
     (
         "Observe and diagnose",
-        &["status", "logs", "explain", "report", "bench"],
+        &["status", "logs", "explain", "expand", "report", "bench"],
     ),
     (
         "Spread data over databases",
@@ -41,7 +41,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "acknowledge",
         ],
     ),
-    ("Manage keys", &["rotate", "secret"]),
+    ("Manage keys", &["prepare", "rotate", "secret"]),
     (
         "Manage accounts and rooms",
         &[

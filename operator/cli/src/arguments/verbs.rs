@@ -8,6 +8,7 @@ use super::bench::BenchArguments;
 use super::bulk_import::BulkImportArguments;
 use super::chat::{ChatArguments, ExportArguments, ImportArguments};
 use super::network::NetworkArguments;
+use super::production::{ExpandArguments, PrepareArguments};
 use super::repair::{DeclareRestoreArguments, RepairArguments};
 use super::repartition::{
     DatabaseArguments, DivideArguments, MergeArguments, MoveArguments, RepartitionArguments, SplitArguments,
@@ -223,6 +224,19 @@ Examples
   kubectl tim secret datacenters --cluster chat -n chat   keep the keys of an existing cluster
 Apply the same output at every site. It contains the key that decrypts the databases.")]
     Secret(SecretArguments),
+    /// Create a manifest's Secrets, and save its keys outside Kubernetes
+    #[command(before_help = "\
+Examples
+  kubectl tim prepare chat.yaml --keys chat-keys \\
+    --s3-access-key-id-file id --s3-secret-access-key-file secret
+Run it before kubectl apply, and again before a restore. It never replaces a storage key or a recovery key.")]
+    Prepare(PrepareArguments),
+    /// Print a TimCluster with its short forms expanded
+    #[command(before_help = "\
+Examples
+  kubectl tim expand chat -n chat   show what host, objectStorage and a database class stand for
+The output is for reading. Keep applying your own manifest.")]
+    Expand(ExpandArguments),
     /// Chat from the terminal
     #[command(before_help = "\
 Examples

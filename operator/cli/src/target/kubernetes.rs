@@ -33,8 +33,9 @@ use tim_catalogue::{command_line, kubernetes};
 use tim_crds::cluster::{ListenerName, NodeState as StoredState, StorageKeyStatus};
 use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_kube::Connection;
+use tim_plan::platform::Platform;
 use tim_plan::trust::FEDERATION_KEY_FILE;
-use tim_plan::{SecretKind, names, provided_key};
+use tim_plan::{SecretKind, names, provided_key, short_forms};
 use tim_proto::control::v1::Cause;
 
 /// Timeout of an API request without `--timeout`.
@@ -150,7 +151,13 @@ impl KubernetesTarget {
         }
     }
 
+    /// Returns a TimCluster with its short forms expanded, except for the values of the operator's chart.
     pub(crate) async fn cluster(&self, name: &str) -> Outcome<TimCluster> {
+        let stored = self.stored_cluster(name).await?;
+        Ok(short_forms::expand(&stored, &Platform::default()))
+    }
+
+    pub(crate) async fn stored_cluster(&self, name: &str) -> Outcome<TimCluster> {
         let found = self
             .clusters_api()
             .get_opt(name)

@@ -4,11 +4,13 @@
 pub mod list;
 mod markers;
 pub(super) mod node;
+mod prepare;
 mod recovery;
 mod restore;
 mod verify;
 
 pub(super) use markers::{abandon_restores, check_restore_finished};
+pub use prepare::run as prepare;
 pub use restore::run as restore;
 
 use crate::arguments::{BackupAction, BackupArguments, Global, S3Options};

@@ -35,7 +35,7 @@ fn text(output: &Output) -> String {
 }
 
 /// Invocations of every subcommand, some in several forms.
-const CALLS: [&[&str]; 68] = [
+const CALLS: [&[&str]; 70] = [
     &[],
     &["--help"],
     &["--version"],
@@ -110,6 +110,8 @@ const CALLS: [&[&str]; 68] = [
     &["backup", "verify", "missing"],
     &["restore", "missing", "chat.yaml"],
     &["down", "--all"],
+    &["prepare", "chat.yaml", "--keys", "keys"],
+    &["expand"],
     &["secret", "datacenters"],
     &["secret", "datacenters", "--cluster", "chat"],
     &["accounts", "import", "nobody.ndjson", "--dry-run"],

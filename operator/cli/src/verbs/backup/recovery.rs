@@ -60,7 +60,7 @@ impl Keys {
     }
 }
 
-fn write_secret(path: &Path, content: &str) -> Outcome<()> {
+pub(super) fn write_secret(path: &Path, content: &str) -> Outcome<()> {
     write_atomically(path, content.as_bytes(), Readers::Owner).map_err(|error| Failure::unexpected(&error))
 }
 
