@@ -368,6 +368,12 @@
 - name: DSN Secret without a template
   message: "TIM-C102 managedDatabases.dsnSecret has no effect without template"
   spec: {managedDatabases: {count: 1, dsnSecret: {suffix: -app}}}
+- name: ready condition without a template
+  message: "TIM-C102 managedDatabases.readyCondition has no effect without template"
+  spec: {managedDatabases: {count: 1, readyCondition: Healthy}}
+- name: pod overlay with a template
+  message: "TIM-C102 managedDatabases.podOverlay has no effect with template"
+  spec: {managedDatabases: {count: 1, podOverlay: {spec: {hostname: db}}, template: {apiVersion: example.test/v1, kind: Server}}}
 - name: managed databases in Manual mode
   message: "TIM-C102 managedDatabases implies Balanced mode. try: remove partitioning.mode and partitioning.layout"
   spec: {managedDatabases: {count: 1}, partitioning: {mode: Manual}}

@@ -146,7 +146,9 @@ fn deletion_cause(reason: DeleteReason) -> &'static str {
 }
 
 fn database(action: &managed::Action) -> Description {
-    use managed::Action::{Create, Delete, Label, Update, WriteLedger};
+    use managed::Action::{
+        Create, Delete, GrowVolume, Label, ReplaceClaim, ReplaceWorkload, Update, WriteLedger,
+    };
     let (reason, sentence) = match action {
         WriteLedger(_) => (
             "RecordDatabases",
@@ -156,6 +158,18 @@ fn database(action: &managed::Action) -> Description {
         Update(name) => (
             "UpdateDatabase",
             format!("updating database {name} to match the spec"),
+        ),
+        ReplaceWorkload(name) => (
+            "UpdateDatabase",
+            format!("recreating the StatefulSet of database {name}, which has no volume"),
+        ),
+        ReplaceClaim(name) => (
+            "UpdateDatabase",
+            format!("replacing the volume claim of database {name}, which never had a volume"),
+        ),
+        GrowVolume(name) => (
+            "UpdateDatabase",
+            format!("expanding the volume of database {name}"),
         ),
         Label { name, is_retired } => {
             let state = if *is_retired { "retired" } else { "in use again" };

@@ -1,7 +1,7 @@
 //! Errors while observing a cluster or executing a plan.
 
 use tim_catalogue::{Report, kubernetes};
-use tim_plan::Action;
+use tim_plan::{Action, managed};
 
 /// A step that failed. Steps are idempotent, and each retry begins with a fresh observation.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +72,9 @@ impl Failure {
                 kube::Error::Api(answer) => {
                     let cause = match action {
                         _ if is_denied_by_rbac(answer) => &kubernetes::FORBIDDEN,
-                        Some(Action::GrowVolume { .. }) => &kubernetes::VOLUME_NOT_EXPANDED,
+                        Some(
+                            Action::GrowVolume { .. } | Action::Database(managed::Action::GrowVolume(_)),
+                        ) => &kubernetes::VOLUME_NOT_EXPANDED,
                         Some(Action::ApplyObject(id)) if id.kind == "HTTPRoute" && answer.code == 404 => {
                             &kubernetes::GATEWAY_API_MISSING
                         }

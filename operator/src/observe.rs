@@ -1,6 +1,7 @@
 //! Observes a TimCluster: its Kubernetes objects, from the cache or the API server, and the nodes themselves.
 
 mod cache;
+mod claims;
 mod databases;
 mod origins;
 mod packed;
@@ -20,7 +21,6 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::node_links::{NodeAddress, OperatorTrust};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use snapshot::Snapshot;
@@ -31,9 +31,7 @@ use tim_plan::action::ObjectId;
 use tim_plan::databases::Usage;
 use tim_plan::layout::step_number;
 use tim_plan::objects::Desired;
-use tim_plan::observed::{
-    Kubernetes, Node, NodeReport, Observed, RESTART_SUFFIX, RepartitionSummary, UnboundClaim, Volume,
-};
+use tim_plan::observed::{Kubernetes, Node, NodeReport, Observed, RESTART_SUFFIX, RepartitionSummary};
 use tim_plan::ownership::{Ownership, missing_prune_protection};
 use tim_plan::{control_api, intent, last_working, names, objects};
 
@@ -92,7 +90,7 @@ pub(crate) async fn cluster(context: &Context, cluster: &TimCluster) -> Result<O
         present: present::objects(context, cluster, &snapshot.objects, &desired)?,
         workload: set.map(|set| present::workload(context, cluster, set, &desired, claim_differs)),
         volumes: volumes
-            .filter_map(|(node, claim)| Some((node.clone(), volume(claim, &snapshot)?)))
+            .filter_map(|(node, claim)| Some((node.clone(), claims::volume(claim, set, &snapshot.warnings)?)))
             .collect(),
         nodes,
         repartitions: unfinished,
@@ -271,42 +269,4 @@ fn certificate_names(cluster: &TimCluster, nodes: &[Node]) -> Vec<String> {
     all.sort();
     all.dedup();
     all
-}
-
-fn volume(claim: &PersistentVolumeClaim, snapshot: &Snapshot) -> Option<Volume> {
-    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
-    let status = claim.status.as_ref();
-    let conditions = status.and_then(|status| status.conditions.as_ref());
-    let error = conditions.into_iter().flatten().find(|condition| {
-        matches!(
-            condition.type_.as_str(),
-            "ControllerResizeError" | "NodeResizeError"
-        ) && condition.status == "True"
-    });
-    Some(Volume {
-        uid: claim.uid()?,
-        unbound: unbound(claim, snapshot),
-        deleting: claim.metadata.deletion_timestamp.is_some(),
-        retained: claim.owner_references().is_empty(),
-        requested_size: requests.get("storage")?.0.clone(),
-        capacity: status.and_then(|status| Some(status.capacity.as_ref()?.get("storage")?.0.clone())),
-        expansion_error: error.map(|error| error.message.clone().unwrap_or_else(|| error.type_.clone())),
-    })
-}
-
-fn unbound(claim: &PersistentVolumeClaim, snapshot: &Snapshot) -> Option<UnboundClaim> {
-    let spec = claim.spec.as_ref()?;
-    let may_have_data = spec.volume_name.is_some()
-        || spec.selector.is_some()
-        || spec.data_source.is_some()
-        || spec.data_source_ref.is_some();
-    let workload_created = snapshot.stateful_set.as_ref()?.creation_timestamp()?.0;
-    let warning = snapshot.warnings.get(&claim.uid()?);
-    (!may_have_data).then(|| UnboundClaim {
-        class: spec.storage_class_name.clone(),
-        predates_workload: claim
-            .creation_timestamp()
-            .is_some_and(|time| time.0 <= workload_created),
-        warning: warning.map(|warning| warning.message.clone()),
-    })
 }

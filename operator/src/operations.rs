@@ -199,9 +199,12 @@ fn limit(all: &mut HashMap<String, Vec<Running>>) {
 
 fn served_by<'a>(running: &'a mut [Running], action: &Action) -> Option<&'a mut Running> {
     let serves = |operation: &Operation| match action {
-        Action::Database(managed::Action::Create(name) | managed::Action::Update(name)) => {
-            operation.kind == Kind::Database && operation.subject == *name
-        }
+        Action::Database(
+            managed::Action::Create(name)
+            | managed::Action::Update(name)
+            | managed::Action::ReplaceWorkload(name)
+            | managed::Action::ReplaceClaim(name),
+        ) => operation.kind == Kind::Database && operation.subject == *name,
         Action::CreateRepartition(_)
         | Action::CancelRepartition { .. }
         | Action::FinishRepartition { .. } => operation.kind == Kind::Plan,

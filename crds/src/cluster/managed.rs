@@ -11,6 +11,12 @@ use crate::Time;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
+    validation = Rule::new("!has(self.podOverlay) || !has(self.template)").message(
+        "TIM-C102 managedDatabases.podOverlay has no effect with template"
+    ),
+    validation = Rule::new("!has(self.readyCondition) || has(self.template)").message(
+        "TIM-C102 managedDatabases.readyCondition has no effect without template"
+    ),
     validation = Rule::new("!has(self.maxCount) || self.maxCount >= self.count").message(
         "TIM-C102 managedDatabases.maxCount must be at least count"
     ),
@@ -43,6 +49,14 @@ pub struct ManagedDatabases {
     /// The Secret in which the template's controller publishes each DSN.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dsn_secret: Option<DsnSecret>,
+    /// The condition of the template's object that updates and moves wait for. Defaults to Ready, if present.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 316))]
+    pub ready_condition: Option<String>,
+    /// Like `pod.overlay`, for evaluation databases. The container is named `postgresql`.
+    #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
+    #[schemars(schema_with = "crate::schema::open_object")]
+    pub pod_overlay: serde_json::Map<String, serde_json::Value>,
     /// The object to create for each database, such as a CloudNativePG Cluster. The chart value
     /// `managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for
     /// evaluation only. `tim up` always uses SQLite files.
@@ -114,6 +128,12 @@ pub struct ManagedDatabaseStatus {
     /// 1 if it should hold data, and 0 if not. Unset while the nodes need not open it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u32>,
+    /// Whether its object's ready condition is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready: Option<bool>,
+    /// Size of an evaluation database's volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_size: Option<String>,
 }
 
 /// The stage of a managed database's life.

@@ -19,7 +19,7 @@ pub struct Pod {
     /// that resource is set here.
     #[serde(default, skip_serializing_if = "Resources::is_empty")]
     pub resources: Resources,
-    /// Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.
+    /// Omits the default user and group IDs of all pods, for platforms that assign them, such as OpenShift.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub platform_assigns_ids: bool,
     /// Annotations of the nodes' ServiceAccount, for example a cloud role for workload identity.

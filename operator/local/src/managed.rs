@@ -143,7 +143,11 @@ pub(crate) fn carry_out(directory: &ClusterDirectory, action: &Action) -> Result
             }
             Ok(())
         }
-        // A file has no template.
-        Action::Create(_) | Action::Update(_) => Ok(()),
+        // A file has no template and no volume.
+        Action::Create(_)
+        | Action::Update(_)
+        | Action::ReplaceWorkload(_)
+        | Action::ReplaceClaim(_)
+        | Action::GrowVolume(_) => Ok(()),
     }
 }

@@ -21,6 +21,7 @@ mod returns;
 mod revocation;
 mod rollout;
 pub(crate) mod sqlite;
+mod startup;
 mod status;
 mod storage_key;
 mod trial;

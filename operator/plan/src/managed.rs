@@ -8,6 +8,7 @@
 //! ordinary entries of `spec.databases` in Balanced mode. The decisions are in `cluster::managed`.
 
 pub mod objects;
+mod readiness;
 pub mod recreation;
 mod replacement;
 
@@ -24,7 +25,11 @@ use tim_crds::{
     cluster::{Database, DatabaseState, ManagedDatabaseStatus, ObjectKind, PartitioningMode, SecretKey},
 };
 
-use crate::{condition::whole_seconds, observed::Dsn};
+use crate::{
+    condition::whole_seconds,
+    observed::{Dsn, PodStart, Volume, Warning},
+};
+pub use readiness::{Readiness, SOAK};
 
 /// The key of the DSN in a Secret, unless `dsnSecret` names another.
 const DSN_KEY: &str = "dsn";
@@ -51,6 +56,9 @@ pub struct Ledger {
     /// The latest request for a [`recreation`] that has been fulfilled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recreated: Option<String>,
+    /// The new evaluation databases that have failed to get their first volume, and so hold no data.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub without_volume: BTreeSet<String>,
 }
 
 /// What a driver has read about the managed databases. Empty without `spec.managedDatabases`.
@@ -94,6 +102,22 @@ pub struct Found {
     pub volume: Option<String>,
     /// When the operator last changed it.
     pub updated: Option<Timestamp>,
+    /// What the controller of a template's object reports.
+    pub readiness: Readiness,
+    /// The parts of an evaluation database.
+    pub server: Option<Server>,
+}
+
+/// The volume claim and the pod of an evaluation database.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Server {
+    pub claim: Option<Volume>,
+    /// The class and size in its StatefulSet's claim template.
+    pub claim_template: Option<(Option<String>, String)>,
+    /// Its pod, while that is not ready.
+    pub pod: Option<PodStart>,
+    /// While its pod or its claim is missing, the latest warning of its StatefulSet.
+    pub refusal: Option<Warning>,
 }
 
 /// What is known about a database's object.
@@ -116,6 +140,12 @@ pub enum Action {
     Create(String),
     /// Apply the spec to the observed object. Fails if that is gone.
     Update(String),
+    /// Create the StatefulSet of an evaluation database again, because its claim template is immutable.
+    ReplaceWorkload(String),
+    /// Delete the observed claim of an evaluation database, which never had a volume, and its pending pod.
+    ReplaceClaim(String),
+    /// Request the spec's size for the volume of an evaluation database.
+    GrowVolume(String),
     /// Add or remove the label of a retired database.
     Label { name: String, is_retired: bool },
     /// Delete the observed object, and with it the data.
@@ -144,6 +174,8 @@ impl Inventory {
         for database in cluster.status.iter().flat_map(|status| &status.databases) {
             ledger.add_existing(ManagedDatabaseStatus {
                 message: String::new(),
+                ready: None,
+                volume_size: None,
                 ..database.clone()
             });
         }
@@ -238,12 +270,16 @@ fn merge<'a>(
     for database in databases {
         if database.weight.is_some() && !is_declared(cluster, &database.name) {
             let mut same_name = found.iter().filter(|found| found.name == database.name);
-            let of_volume = same_name.find_map(|found| objects::evaluation_capacity(found.volume.as_ref()?));
+            let volume = same_name.find_map(|found| found.volume.as_deref());
+            let capacity = match volume.or(database.volume_size.as_deref()) {
+                Some(volume) => objects::evaluation_capacity(cluster, volume),
+                None => managed.capacity.clone(),
+            };
             merged.spec.databases.push(Database {
                 name: database.name.clone(),
                 dsn_secret_ref: database.dsn_secret_ref.clone(),
                 weight: database.weight,
-                capacity: managed.capacity.clone().or(of_volume),
+                capacity,
                 ..Database::default()
             });
         }
@@ -320,6 +356,8 @@ pub(crate) fn new_entry(
         template,
         created: false,
         weight: None,
+        ready: None,
+        volume_size: None,
     }
 }
 
@@ -344,10 +382,12 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn evaluation_database_without_a_stated_capacity_takes_it_from_its_volume() {
+    fn capacity_of_an_evaluation_database_never_exceeds_its_volume() {
         for (stated, volume, expected) in [
             (None, Some("2Gi"), Some("896Mi")),
-            (Some("70Gi"), Some("2Gi"), Some("70Gi")),
+            (Some("70Gi"), Some("2Gi"), Some("896Mi")),
+            (Some("1G"), Some("2163Mi"), Some("1G")),
+            (Some("70Gi"), None, Some("70Gi")),
             (None, None, None),
         ] {
             let spec = json!({"managedDatabases": {"count": 1, "capacity": stated}});

@@ -12,7 +12,7 @@ mod databases;
 mod federation;
 mod listener_certificates;
 mod meta;
-mod overlay;
+pub(crate) mod overlay;
 mod pod;
 mod policy;
 mod requests;

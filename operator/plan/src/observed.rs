@@ -334,6 +334,15 @@ pub struct UnboundClaim {
     pub warning: Option<String>,
 }
 
+/// What keeps the pod of a node or of an evaluation database from running.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct PodStart {
+    pub created: Timestamp,
+    pub failure: Option<StartFailure>,
+    /// Why it has not started, while it is pending.
+    pub pending: Option<String>,
+}
+
 /// A pod or process.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Node {

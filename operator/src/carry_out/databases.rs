@@ -1,12 +1,13 @@
 //! Creates, updates, labels and deletes managed databases, and writes their ledger.
 
 use super::objects::{gone, namespaced, only, remove_if};
+use super::workload;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::observe::{ManagedDatabases, ObservedCluster};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Secret, Service};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret, Service};
 use kube::ResourceExt as _;
 use kube::api::{Api, DynamicObject, Patch, PatchParams, PostParams};
 use serde::de::DeserializeOwned;
@@ -15,7 +16,7 @@ use std::fmt::Debug;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
 use tim_plan::managed::{self, Action, Ledger, objects};
-use tim_plan::{quantity, trust};
+use tim_plan::trust;
 
 pub(super) async fn action(
     context: &Context,
@@ -26,9 +27,13 @@ pub(super) async fn action(
     let read = &seen.snapshot.managed;
     let name = match action {
         Action::WriteLedger(ledger) => return write_ledger(context, cluster, read, ledger).await,
-        Action::Create(name) | Action::Update(name) | Action::Label { name, .. } | Action::Delete(name) => {
-            name
-        }
+        Action::Create(name)
+        | Action::Update(name)
+        | Action::ReplaceWorkload(name)
+        | Action::ReplaceClaim(name)
+        | Action::GrowVolume(name)
+        | Action::Label { name, .. }
+        | Action::Delete(name) => name,
     };
     let database = Database {
         context,
@@ -138,16 +143,31 @@ impl Database<'_> {
                 if let Some(password) = self.read.lost_passwords.get(self.name) {
                     self.create_secret(password).await?;
                 }
-                // First, because the StatefulSet's hash marks the update as done.
-                let size = objects::evaluation_volume(self.cluster);
-                if claim
-                    .and_then(requested_size)
-                    .is_some_and(|requested| quantity::less(requested, &size))
-                {
-                    let patch = json!({"spec": {"resources": {"requests": {"storage": size}}}});
-                    self.patch(&claims, &claim_name, patch).await?;
-                }
                 self.apply_evaluation(set).await
+            }
+            Action::ReplaceWorkload(_) => {
+                if let Some(uid) = set.and_then(|set| set.uid()) {
+                    self.delete(&sets, &self.object, &uid).await?;
+                }
+                self.apply_evaluation(None).await
+            }
+            Action::ReplaceClaim(_) => {
+                if let Some(claim) = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none()) {
+                    let uid = claim.uid();
+                    let version = claim.resource_version();
+                    workload::delete_claim(self.context, self.cluster, &claim_name, uid, version).await?;
+                }
+                let pods = namespaced::<Pod>(self.context, self.cluster);
+                let pod = objects::pod_name(self.cluster, self.name);
+                match parts.and_then(|parts| parts.pending_pod.as_deref()) {
+                    Some(uid) => self.delete(&pods, &pod, uid).await,
+                    None => Ok(()),
+                }
+            }
+            Action::GrowVolume(_) => {
+                let pod = objects::pod_name(self.cluster, self.name);
+                let size = objects::evaluation_volume(self.cluster);
+                workload::grow_volume(self.context, self.cluster, &pod, &size).await
             }
             Action::Label { is_retired, .. } => {
                 if let Some(uid) = claim.and_then(|claim| claim.uid()) {
@@ -263,9 +283,4 @@ impl Database<'_> {
 
 fn retired_label(uid: &str, is_retired: bool) -> Value {
     json!({"metadata": {"uid": uid, "labels": {labels::LABEL_RETIRED: is_retired.then_some("true")}}})
-}
-
-fn requested_size(claim: &PersistentVolumeClaim) -> Option<&str> {
-    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
-    Some(&requests.get("storage")?.0)
 }

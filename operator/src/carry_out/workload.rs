@@ -170,18 +170,37 @@ pub(super) async fn delete_volume(
     node: &str,
     uid: &str,
 ) -> Result<(), Failure> {
+    let version = seen
+        .snapshot
+        .claims
+        .get(node)
+        .and_then(|claim| claim.resource_version());
     let claim = names::volume_claim(node);
+    delete_claim(
+        context,
+        &seen.observed.cluster,
+        &claim,
+        Some(uid.to_owned()),
+        version,
+    )
+    .await
+}
+
+/// Deletes a volume claim if it still has this UID and version.
+pub(super) async fn delete_claim(
+    context: &Context,
+    cluster: &TimCluster,
+    claim: &str,
+    uid: Option<String>,
+    resource_version: Option<String>,
+) -> Result<(), Failure> {
     context.api_writes.add(1, &[]);
     let unchanged = DeleteParams::background().preconditions(Preconditions {
-        uid: Some(uid.to_owned()),
-        resource_version: seen
-            .snapshot
-            .claims
-            .get(node)
-            .and_then(|claim| claim.resource_version()),
+        uid,
+        resource_version,
     });
-    let deleted = namespaced::<PersistentVolumeClaim>(context, &seen.observed.cluster)
-        .delete(&claim, &unchanged)
+    let deleted = namespaced::<PersistentVolumeClaim>(context, cluster)
+        .delete(claim, &unchanged)
         .await;
     gone(deleted, &format!("delete {claim}"))
 }

@@ -41,7 +41,7 @@ impl Cache {
         let entries = self.entries.lock();
         let entry = entries.get(&ObjectRef::from_obj(cluster))?;
         let snapshot = &entry.slot.get()?.rest;
-        let age_max = if snapshot.has_name_conflict {
+        let age_max = if snapshot.has_name_conflict || snapshot.managed.is_changing() {
             UNWATCHED_AGE_MAX
         } else if snapshot.has_waiting_objects {
             entry.waiting_age_max

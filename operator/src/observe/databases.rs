@@ -1,5 +1,8 @@
 //! Reads the managed databases: their ledger, their objects and their DSNs.
 
+mod servers;
+
+use super::claims;
 use super::references::{data, secret};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -15,7 +18,7 @@ use std::fmt::Debug;
 use tim_catalogue::{Report, kubernetes_databases::TEMPLATE_UNUSABLE};
 use tim_crds::cluster::{DatabaseState, ObjectKind};
 use tim_crds::{TimCluster, labels};
-use tim_plan::managed::{self, Found, Inventory, objects};
+use tim_plan::managed::{self, Found, Inventory, Readiness, Server, objects};
 use tim_plan::names;
 
 /// The managed databases of a cluster, with what is needed to change them.
@@ -38,6 +41,9 @@ pub(crate) struct Parts {
     pub(crate) set: Option<StatefulSet>,
     pub(crate) claim: Option<PersistentVolumeClaim>,
     service: Option<Service>,
+    /// UID of its pod, while that is pending.
+    pub(crate) pending_pod: Option<String>,
+    server: Server,
 }
 
 impl ManagedDatabases {
@@ -110,6 +116,22 @@ impl ManagedDatabases {
         !self.resources.is_empty()
             || !inventory.unusable_kinds.is_empty()
             || inventory.objects.iter().any(|found| found.is_foreign)
+            || self
+                .evaluation
+                .values()
+                .any(|parts| parts.is_waiting() || parts.is_expanding())
+    }
+
+    /// Returns whether the ready condition of a template's object is likely to change soon.
+    pub(super) fn is_changing(&self) -> bool {
+        self.inventory.objects.iter().any(|found| match found.readiness {
+            Readiness::Unready(_) => !found.is_retired,
+            Readiness::Unconfirmed => {
+                let mut updates = found.updated.iter();
+                updates.any(|time| Timestamp::now().duration_since(*time) < managed::SOAK)
+            }
+            Readiness::Unreported | Readiness::Ready => false,
+        })
     }
 
     /// Returns the image of an evaluation database. It is fixed once the database serves, because another
@@ -124,7 +146,9 @@ impl ManagedDatabases {
         let set = self.evaluation.get(database).and_then(|parts| parts.set.as_ref());
         let pod = set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
         let live = pod.and_then(|pod| pod.containers.first()?.image.as_deref());
-        live.filter(|_| !is_new).unwrap_or(&context.database_image)
+        let overlaid = set.and_then(|set| set.annotations().get(labels::ANNOTATION_DEFAULT_IMAGE));
+        let own = overlaid.map(String::as_str).or(live);
+        own.filter(|_| !is_new).unwrap_or(&context.database_image)
     }
 
     async fn read_kind(
@@ -140,7 +164,11 @@ impl ManagedDatabases {
         let found = self.live(&api, cluster, Some(kind)).await;
         for (database, object) in found.map_err(|error| unusable(kind, &tim_catalogue::chain(&error)))? {
             let wanted = objects::from_template(cluster, &database).filter(|_| is_current);
-            let found = objects::found(cluster, &database, Some(kind), &object.metadata, wanted.as_ref());
+            let mut found = objects::found(cluster, &database, Some(kind), &object.metadata, wanted.as_ref());
+            let spec = cluster.spec.managed_databases.as_ref().filter(|_| is_current);
+            let named = spec.and_then(|spec| spec.ready_condition.as_deref());
+            let generation = object.metadata.generation;
+            found.readiness = Readiness::of(&object.data["status"], named, generation, found.updated);
             self.inventory.objects.push(found);
             self.uids
                 .insert((kind.clone(), database), object.uid().unwrap_or_default());
@@ -195,6 +223,9 @@ impl ManagedDatabases {
                 }
             },
         );
+        for (database, parts) in &mut self.evaluation {
+            parts.read_server(context, cluster, database).await?;
+        }
         for (database, parts) in &self.evaluation {
             let wanted = objects::evaluation_stateful_set(cluster, database, self.image(context, database));
             self.inventory
@@ -243,7 +274,7 @@ impl ManagedDatabases {
 impl Parts {
     fn is_claim_terminating(&self) -> bool {
         let claim = self.claim.as_ref();
-        claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some())
+        claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some() && claims::may_have_data(claim))
     }
 
     /// Describes the database as a whole. It exists while its volume does, or is about to.
@@ -258,13 +289,10 @@ impl Parts {
         if self.is_claim_terminating() {
             return None;
         }
-        let requests = self
-            .claim
-            .as_ref()
-            .and_then(|claim| claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref());
-        let volume = requests.and_then(|requests| Some(requests.get("storage")?.0.clone()));
+        let volume = self.volume_size();
         Some(Found {
             volume: Some(volume.unwrap_or_else(|| objects::evaluation_volume(cluster))),
+            server: Some(self.server.clone()),
             is_incomplete: set.is_none() || service.is_none(),
             ..objects::found(cluster, database, None, set.or(claim)?, Some(wanted))
         })

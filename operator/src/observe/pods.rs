@@ -197,7 +197,7 @@ fn reloader_marks<'a>(
         .collect()
 }
 
-fn start_failure(pod: &Pod) -> Option<StartFailure> {
+pub(super) fn start_failure(pod: &Pod) -> Option<StartFailure> {
     let mut all = init_containers(pod).iter().chain(containers(pod));
     all.find_map(container_start_failure).or_else(|| {
         unschedulable(pod).map(|message| StartFailure {

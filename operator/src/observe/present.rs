@@ -157,9 +157,7 @@ pub(super) fn claim_template(set: &StatefulSet) -> Option<&PersistentVolumeClaim
 
 /// Returns the size in the claim template.
 fn volume_size(set: &StatefulSet) -> Option<&str> {
-    let claim = claim_template(set)?;
-    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
-    Some(requests.get("storage")?.0.as_str())
+    super::claims::requested_size(claim_template(set)?)
 }
 
 /// Returns whether the cluster controls the object, or the operator wrote it and can adopt it by applying it

@@ -217,7 +217,7 @@ impl Snapshot {
 }
 
 /// Events only explain a delay, so a failure to read them does not fail the reconciliation.
-async fn latest_warning(context: &Context, namespace: &str, uid: &str) -> Option<Warning> {
+pub(super) async fn latest_warning(context: &Context, namespace: &str, uid: &str) -> Option<Warning> {
     let fields = format!("involvedObject.uid={uid},type=Warning,reason!=FailedScheduling");
     let events = Api::<Event>::namespaced(context.client.clone(), namespace)
         .list(&ListParams::default().fields(&fields).limit(EVENTS_MAX))

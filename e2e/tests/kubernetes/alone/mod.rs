@@ -13,4 +13,5 @@ mod reinstallation;
 mod replacement;
 mod restore_drill;
 mod second_installation;
+mod storage_classes;
 mod unattended;

@@ -1,6 +1,6 @@
 //! Managed databases without a template, under checked chat.
 
-mod template;
+pub(crate) mod template;
 
 use anyhow::{Context as _, ensure};
 use k8s_openapi::api::core::v1::{Pod, Secret};

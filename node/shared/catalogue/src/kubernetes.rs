@@ -59,7 +59,7 @@ causes! {
         what: "A pod cannot be scheduled.",
         why: "No Kubernetes node can provide the requested resources or volume.",
         meaning: "Other nodes keep running. The pod starts when capacity is available.",
-        remedy: "add Kubernetes nodes, or lower spec.pod.resources",
+        remedy: "add Kubernetes nodes, or lower spec.pod.resources; for a database, change spec.managedDatabases.podOverlay",
         severity: Retried,
     }
 
@@ -96,10 +96,10 @@ causes! {
     VOLUME_NOT_EXPANDED = "TIM-K110" {
         name: "volume_not_expanded",
         reason: "VolumeNotExpanded",
-        what: "A volume cannot be expanded to spec.storage.size.",
+        what: "The volume of a node or of an evaluation database cannot be expanded.",
         why: "The StorageClass does not allow expansion, a quota is exhausted, or the storage provider failed.",
         meaning: "The volume keeps its size. Scaling and updates continue, and the operator retries.",
-        remedy: "allow the expansion, or set spec.storage.size back to status.storageSize",
+        remedy: "allow the expansion, or set spec.storage.size back to status.storageSize; for a database, lower spec.managedDatabases.capacity",
         severity: Retried,
     }
 
@@ -109,7 +109,7 @@ causes! {
         what: "Kubernetes refuses to create a pod or its volume claim.",
         why: "The pod violates a ResourceQuota, LimitRange, Pod Security Standard or admission policy.",
         meaning: "Other nodes keep running. The StatefulSet controller retries.",
-        remedy: "change spec.pod, or the quota or policy named in the message",
+        remedy: "change spec.pod, or the quota or policy named in the message; for a database, change spec.managedDatabases",
         severity: Retried,
     }
 
@@ -126,7 +126,7 @@ causes! {
     CONTAINER_FAILING = "TIM-K113" {
         name: "container_failing",
         reason: "ContainerFailing",
-        what: "A container in a node's pod exits repeatedly or cannot be created.",
+        what: "A container in the pod of a node or of an evaluation database exits repeatedly or cannot be created.",
         why: "The container ran out of memory, crashed, or refers to a missing Secret or ConfigMap.",
         meaning: "Other nodes keep running. A rolling update waits for this pod.",
         remedy: "read kubectl logs --previous and kubectl describe for the pod",

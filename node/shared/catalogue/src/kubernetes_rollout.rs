@@ -16,8 +16,8 @@ causes! {
     VOLUME_NOT_PROVISIONED = "TIM-K156" {
         name: "volume_not_provisioned",
         reason: "VolumeNotProvisioned",
-        what: "A node's volume claim has no volume.",
-        why: "Its StorageClass does not exist, or the storage provider cannot create the volume.",
+        what: "The volume claim of a node or of an evaluation database has no volume.",
+        why: "Its StorageClass does not exist, there is no default class, or the storage provider cannot create the volume.",
         meaning: "The pod stays Pending. Once the spec changes, the operator replaces the claims that never had a volume.",
         remedy: "correct spec.storage.storageClassName or spec.storage.size; kubectl get storageclass lists the classes",
         severity: Retried,

@@ -22,6 +22,7 @@ pub mod kubernetes_databases;
 pub mod kubernetes_exposure;
 pub mod kubernetes_host;
 pub mod kubernetes_keys;
+pub mod kubernetes_readiness;
 pub mod kubernetes_restore;
 pub mod kubernetes_rollout;
 pub mod node;
@@ -51,6 +52,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         kubernetes_restore::ALL,
         kubernetes_keys::ALL,
         kubernetes_host::ALL,
+        kubernetes_readiness::ALL,
         command_line::ALL,
         administration::ALL,
     ]

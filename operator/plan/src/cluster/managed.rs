@@ -6,6 +6,7 @@
 mod deletion;
 mod growth;
 mod lifecycle;
+mod servers;
 mod updates;
 
 use std::borrow::Cow;
@@ -15,6 +16,7 @@ use tim_catalogue::{
     configuration::SQLITE_ONE_REPLICA,
     kubernetes::NAME_TAKEN,
     kubernetes_databases::{DATABASE_MISSING, TEMPLATE_UNUSABLE},
+    kubernetes_readiness::DATABASE_NOT_READY,
     repartition::DATABASE_FULL,
 };
 use tim_crds::{
@@ -31,9 +33,10 @@ use crate::{
     backup::unfinished_restore,
     databases::{Usage, unopened},
     intent::Intent,
-    managed::{self, Action, Inventory, Presence, objects},
+    managed::{self, Action, Found, Inventory, Presence, Readiness, objects},
     observed::{Dsn, Observed},
 };
+pub(super) use servers::with_capacity_advice;
 
 type Entry = ManagedDatabaseStatus;
 
@@ -78,7 +81,8 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
         is_founding: facts.is_new() && spec.count > 0,
         ..Outcome::default()
     };
-    let next = lifecycle::next(&facts);
+    let mut next = lifecycle::next(&facts);
+    next.without_volume = servers::without_volume(&facts);
     outcome.may_grow = next.wanted < growth::limit(&facts) && growth::awaits_plan(&facts);
     let mut updates = updates::plan(&facts);
     outcome.waits.extend(updates.wait.take());
@@ -94,15 +98,27 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
                 ));
             }
         }
+        if facts.unready(database).is_some() {
+            outcome.waits.push(Wait::long(
+                format!("database {} is not ready", database.name),
+                "repair its object, or correct spec.managedDatabases",
+            ));
+        }
+        let found = facts.found(database);
         let entry = Entry {
             message,
+            ready: found.and_then(|found| found.readiness.shown()),
+            volume_size: found.and_then(|found| found.volume.clone()),
             ..database.clone()
         };
         outcome.status.push(lost::shown(observed, entry));
         let stored = facts.inventory.stored.as_ref();
         let stored = stored.and_then(|stored| stored.get(&database.name));
-        if stored == Some(database) && next.get(&database.name) == Some(database) {
+        let is_recorded =
+            next.without_volume.contains(&database.name) == ledger.without_volume.contains(&database.name);
+        if stored == Some(database) && next.get(&database.name) == Some(database) && is_recorded {
             outcome.actions.extend(facts.action(database, &updates));
+            outcome.actions.extend(servers::expansion(&facts, database));
         }
     }
     if facts.inventory.stored.as_ref() != Some(&next) {
@@ -214,7 +230,43 @@ impl Outcome {
     }
 }
 
-impl Facts<'_> {
+impl<'a> Facts<'a> {
+    /// Returns a database's object, if it exists and is ours.
+    fn found(&self, database: &Entry) -> Option<&'a Found> {
+        match self.inventory.presence(database) {
+            Presence::Ours(found) => Some(found),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a database may be given data, as far as its controller is concerned.
+    fn is_ready(&self, database: &Entry) -> bool {
+        !self.inventory.awaits_readiness(&database.name, self.observed.now)
+    }
+
+    /// Returns why the controller of a database does not consider it ready.
+    fn unready_reason(&self, database: &Entry) -> Option<String> {
+        match &self.found(database)?.readiness {
+            Readiness::Unready(reason) => Some(format!("{} {reason}", self.object(database))),
+            _ => None,
+        }
+    }
+
+    /// Reports that reason for a database that may hold data. A new one is expected to be unready.
+    fn unready(&self, database: &Entry) -> Option<Problem> {
+        let is_new = database.state == DatabaseState::Provisioning && database.weight != Some(1);
+        if is_new || managed::is_unused(database) {
+            return None;
+        }
+        let report = Report::new(&DATABASE_NOT_READY, self.unready_reason(database)?);
+        Some(Problem::noted(Area::Databases, report))
+    }
+
+    /// Returns what a database's own pod or object reports as wrong.
+    fn fault(&self, database: &Entry) -> Option<Problem> {
+        servers::obstacle(self, database).or_else(|| self.unready(database))
+    }
+
     /// Returns whether no node can have used any database.
     fn is_new(&self) -> bool {
         let mut databases = self.inventory.ledger.databases.iter();
@@ -302,6 +354,7 @@ impl Facts<'_> {
                 ),
             )),
             Presence::Missing if database.weight.is_none() || self.usage.is_unused(&database.name) => None,
+            Presence::Missing if servers::never_had_volume(self, database) => None,
             Presence::Missing if self.observed.shared_disk => {
                 let refill = lost::refill_command(self.observed, &database.name);
                 let observed =
@@ -339,7 +392,12 @@ impl Facts<'_> {
         reports.extend(used.filter_map(|database| self.problem_of(database)));
         reports.dedup();
         let stalling = |report| Problem::stalling(Area::Databases, report);
-        reports.into_iter().map(stalling).collect()
+        let mut problems: Vec<Problem> = reports.into_iter().map(stalling).collect();
+        for database in &self.inventory.ledger.databases {
+            problems.extend(self.fault(database));
+            problems.extend(servers::expansion_failure(self, database));
+        }
+        problems
     }
 
     /// Returns the next change of a database's object.
@@ -347,13 +405,14 @@ impl Facts<'_> {
         let name = database.name.clone();
         let is_retired = managed::is_unused(database);
         match self.inventory.presence(database) {
-            // An entry that nodes have been given is created empty only for a refill.
+            // An entry that nodes have been given is created empty only for a refill, or if it was empty.
             Presence::Missing => {
                 let is_requested = match database.weight {
                     None => !database.created && !is_retired,
                     Some(_) => {
                         let ledger = &self.inventory.ledger;
                         ledger.open_recreation(&self.observed.cluster, &name).is_some()
+                            || servers::never_had_volume(self, database)
                     }
                 };
                 (is_requested && self.is_current(database)).then_some(Action::Create(name))
@@ -366,7 +425,8 @@ impl Facts<'_> {
                 .is_none()
                 .then_some(Action::Delete(name)),
             Presence::Ours(found) => {
-                (found.is_incomplete || updates.due.contains(&name)).then_some(Action::Update(name))
+                let is_due = found.is_incomplete || updates.due.contains(&name);
+                servers::correction(self, database).or(is_due.then_some(Action::Update(name)))
             }
             Presence::Foreign | Presence::Unknown => None,
         }
@@ -377,9 +437,19 @@ impl Facts<'_> {
         if let Some(report) = self.problem_of(database) {
             return report.condition_message();
         }
+        let problem = self
+            .fault(database)
+            .or_else(|| servers::expansion_failure(self, database));
+        if let Some(problem) = problem {
+            return problem.report.condition_message();
+        }
         let secret = &database.dsn_secret_ref;
         match database.state {
             DatabaseState::Provisioning if !database.created => format!("creating {}", self.object(database)),
+            DatabaseState::Provisioning if !self.is_ready(database) => match self.unready_reason(database) {
+                Some(reason) => Report::shorten(reason),
+                None => format!("waiting for the controller of {}", self.object(database)),
+            },
             DatabaseState::Provisioning if !self.is_published(database) => format!(
                 "waiting for a PostgreSQL or MySQL DSN in Secret {}, key {}",
                 secret.name, secret.key

@@ -1,12 +1,12 @@
 //! Detects problems that block or degrade a cluster, and reports them with catalogue codes.
 
-use jiff::SignedDuration;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use tim_catalogue::{Report, Severity, configuration, kubernetes, node, storage};
 
 use super::{
     facts,
     replacement::lost::{self, Fate},
+    startup::{self, PROGRESS_DEADLINE},
     volumes,
 };
 use crate::{
@@ -14,17 +14,13 @@ use crate::{
     databases::{DatabaseCause, Usage},
     exposure, fields,
     intent::Intent,
-    names, node_config,
-    observed::{Dsn, FailedAction, ListenerCertificate, Node, NodePhase, Observed},
+    managed, names, node_config,
+    observed::{Dsn, FailedAction, ListenerCertificate, Node, NodePhase, Observed, PodStart},
     quantity,
 };
 
 /// Changed fields that one message names.
 const CHANGES_NAMED_MAX: usize = 3;
-/// Time allowed for creating a pod, and again for starting its containers. TIM-K112 quotes it.
-const PROGRESS_DEADLINE: SignedDuration = SignedDuration::from_secs(60);
-/// How long before the operator notices a missing pod the StatefulSet may have reported the refusal.
-const EVENT_LEAD: SignedDuration = SignedDuration::from_secs(30);
 /// Failed attempts after which an action counts as a problem. Earlier failures show only in `Reconciled`.
 const ATTEMPTS_UNTIL_STALLED: u32 = 3;
 /// Condition that is false while a pod is missing. Its transition time starts the progress deadline.
@@ -60,7 +56,7 @@ impl Problem {
         }
     }
 
-    fn noted(area: Area, report: Report) -> Self {
+    pub(super) fn noted(area: Area, report: Report) -> Self {
         Self {
             report,
             area,
@@ -139,6 +135,9 @@ pub(super) fn of_action(observed: &Observed, failed: &FailedAction) -> Option<Re
         Action::ApplyWorkload { .. } => with_changes(observed, report),
         Action::ApplyObject(id) => with_note(report, fields::of_object(id)),
         Action::GrowVolume { .. } => with_note(report, Some("spec.storage.size")),
+        Action::Database(managed::Action::GrowVolume(name)) => {
+            super::managed::with_capacity_advice(observed, name, &report)
+        }
         Action::SetCommonMetadata(_) => with_note(report, Some("spec.commonMetadata")),
         _ => report,
     })
@@ -183,10 +182,8 @@ fn uncreated(observed: &Observed, intent: &Intent) -> Option<Problem> {
     let since = conditions
         .find(|condition| condition.type_ == NODES_CREATED && condition.status == "False")
         .map_or(observed.now, |condition| condition.last_transition_time.0);
-    let report = match &observed.kubernetes.refusal {
-        Some(refusal) if since.duration_since(refusal.at) <= EVENT_LEAD => {
-            Report::new(&kubernetes::POD_REFUSED, refusal.message.clone())
-        }
+    let report = match startup::refusal(observed.kubernetes.refusal.as_ref(), since) {
+        Some(report) => report,
         // A local cluster has no pods, and its supervisor reports a process that does not start.
         _ if !observed.shared_disk && observed.now.duration_since(since) >= PROGRESS_DEADLINE => Report::new(
             &kubernetes::PROGRESS_DEADLINE,
@@ -476,27 +473,22 @@ fn nodes(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
 }
 
 fn of_node(observed: &Observed, node: &Node) -> Option<Problem> {
-    if let Some(report) = volumes::unprovisioned(observed, &node.name) {
-        return Some(Problem::noted(Area::Nodes, report));
-    }
-    if let Some(start_failure) = &node.start_failure {
-        let report = Report::new(
-            start_failure.cause,
-            format!("{}: {}", node.name, start_failure.observed),
-        );
-        return Some(match super::backup::lasting_failure(&observed.cluster, &report) {
+    let name = &node.name;
+    let pod = PodStart {
+        created: node.created,
+        failure: node.start_failure.clone(),
+        pending: observed.kubernetes.pending.get(name).cloned(),
+    };
+    let volume = observed.volumes.get(name);
+    if let Some(report) = startup::obstacle(name, &pod, volume, "spec.storage.size", observed.now) {
+        let own = pod
+            .failure
+            .filter(|failure| failure.cause.code == report.cause().code);
+        let lasting = own.and_then(|_| super::backup::lasting_failure(&observed.cluster, &report));
+        return Some(match lasting {
             Some(lasting) => Problem::stalling(Area::Nodes, lasting),
             None => Problem::noted(Area::Nodes, report),
         });
-    }
-    if let Some(reason) = observed.kubernetes.pending.get(&node.name)
-        && observed.now.duration_since(node.created) >= PROGRESS_DEADLINE
-    {
-        let report = Report::new(
-            &kubernetes::PROGRESS_DEADLINE,
-            format!("{} has not started: {reason}", node.name),
-        );
-        return Some(Problem::noted(Area::Nodes, report));
     }
     let Some(report) = &node.report else {
         let lost = node.phase == NodePhase::Running && facts::is_broken(observed, node);

@@ -3,7 +3,7 @@
 //!
 //! Until then new nodes get the old size, so that a refused expansion can be withdrawn.
 
-use tim_catalogue::{Report, kubernetes, kubernetes_rollout};
+use tim_catalogue::{Report, kubernetes};
 
 use crate::{
     action::{Action, DeleteReason},
@@ -22,10 +22,40 @@ fn size(volume: &Volume) -> Option<&str> {
     })
 }
 
+fn is_too_small(volume: &Volume, wanted: &str) -> bool {
+    size(volume).is_some_and(|size| quantity::less(size, wanted))
+}
+
+/// Returns whether a volume is bound and too small, and its expansion has not been requested.
+pub(super) fn must_grow(volume: &Volume, wanted: &str) -> bool {
+    is_too_small(volume, wanted) && !quantity::equal(&volume.requested_size, wanted)
+}
+
+/// Returns whether a claim never had a volume, and differs from the spec. Its StatefulSet must be up to date.
+pub(super) fn must_be_replaced(volume: &Volume, class: Option<&str>, size: &str) -> bool {
+    // A newer claim that differs was changed on admission, and so would its replacement be.
+    let Some(claim) = volume.unbound.as_ref().filter(|claim| claim.predates_workload) else {
+        return false;
+    };
+    let has_other_class = match class {
+        Some(_) => claim.class.as_deref() != class,
+        // The operator cannot read which class is the default.
+        None => claim.warning.is_some(),
+    };
+    has_other_class || !quantity::equal(&volume.requested_size, size)
+}
+
+/// Reports an expansion of a pod's volume that the API server accepted and the storage provider failed.
+pub(super) fn expansion_failure(pod: &str, volume: &Volume, wanted: &str) -> Option<Report> {
+    let error = volume.expansion_error.as_ref()?;
+    let observed = format!("expand {}: {error}", names::volume_claim(pod));
+    is_too_small(volume, wanted).then(|| Report::new(&kubernetes::VOLUME_NOT_EXPANDED, observed))
+}
+
 fn too_small(observed: &Observed) -> impl Iterator<Item = (&String, &Volume)> {
     let wanted = &observed.cluster.spec.storage.size;
     let volumes = observed.volumes.iter();
-    volumes.filter(move |(_, volume)| size(volume).is_some_and(|size| quantity::less(size, wanted)))
+    volumes.filter(move |(_, volume)| is_too_small(volume, wanted))
 }
 
 /// Plans the expansion of every bound volume that is too small.
@@ -34,8 +64,10 @@ pub(super) fn grow(observed: &Observed, actions: &mut Vec<Action>) {
     if observed.workload.as_ref().is_none_or(|workload| !workload.owned) {
         return;
     }
-    let unrequested =
-        too_small(observed).filter(|(_, volume)| !quantity::equal(&volume.requested_size, wanted));
+    let unrequested = observed
+        .volumes
+        .iter()
+        .filter(|(_, volume)| must_grow(volume, wanted));
     actions.extend(unrequested.map(|(node, _)| Action::GrowVolume {
         node: node.clone(),
         size: wanted.clone(),
@@ -52,16 +84,7 @@ pub(super) fn replace_unbound(observed: &Observed, actions: &mut Vec<Action>) {
     }
     let wanted = &observed.cluster.spec.storage;
     for (name, volume) in &observed.volumes {
-        // A newer claim that differs was changed on admission, and so would its replacement be.
-        let Some(claim) = volume.unbound.as_ref().filter(|claim| claim.predates_workload) else {
-            continue;
-        };
-        let has_other_class = match wanted.storage_class_name {
-            Some(_) => claim.class != wanted.storage_class_name,
-            // The operator cannot read which class is the default.
-            None => claim.warning.is_some(),
-        };
-        if !has_other_class && quantity::equal(&volume.requested_size, &wanted.size) {
+        if !must_be_replaced(volume, wanted.storage_class_name.as_deref(), &wanted.size) {
             continue;
         }
         if !volume.deleting {
@@ -78,16 +101,6 @@ pub(super) fn replace_unbound(observed: &Observed, actions: &mut Vec<Action>) {
             reason: DeleteReason::NewVolume,
         }));
     }
-}
-
-/// Reports why a node's claim has no volume. The scheduler's message names neither the claim nor its class.
-pub(super) fn unprovisioned(observed: &Observed, node: &str) -> Option<Report> {
-    let warning = observed.volumes.get(node)?.unbound.as_ref()?.warning.as_ref()?;
-    let detail = format!(
-        "claim {}: {warning}; check spec.storage.storageClassName and spec.storage.size",
-        names::volume_claim(node)
-    );
-    Some(Report::new(&kubernetes_rollout::VOLUME_NOT_PROVISIONED, detail))
 }
 
 /// Returns whether the workload must be recreated, because its claim template cannot be changed in place.
@@ -126,9 +139,7 @@ pub(super) fn smallest(observed: &Observed) -> Option<String> {
 
 /// Returns the first expansion that the API server accepted and the storage provider failed.
 pub(super) fn failed_expansion(observed: &Observed) -> Option<Report> {
-    too_small(observed).find_map(|(node, volume)| {
-        let error = volume.expansion_error.as_ref()?;
-        let observed = format!("expand {}: {error}", names::volume_claim(node));
-        Some(Report::new(&kubernetes::VOLUME_NOT_EXPANDED, observed))
-    })
+    let wanted = &observed.cluster.spec.storage.size;
+    let mut volumes = observed.volumes.iter();
+    volumes.find_map(|(node, volume)| expansion_failure(node, volume, wanted))
 }

@@ -6,9 +6,13 @@ use serde_json::{Value, json};
 use tim_catalogue::{Report, kubernetes::NAME_TAKEN};
 use tim_crds::{TimCluster, cluster::ObjectKind, labels};
 
-use super::{DSN_KEY, Found, Ledger, object_name};
+use super::{DSN_KEY, Found, Ledger, Readiness, object_name};
 use crate::{
-    common_metadata, intent::hash, objects::SecretData, observed::Dsn, ownership::missing_prune_protection,
+    common_metadata,
+    intent::hash,
+    objects::{SecretData, overlay},
+    observed::Dsn,
+    ownership::missing_prune_protection,
     quantity,
 };
 
@@ -56,6 +60,11 @@ pub fn database_of<'a>(cluster: &TimCluster, object: &'a str) -> Option<&'a str>
     super::number(name).map(|_| name)
 }
 
+/// Returns the name of an evaluation database's pod.
+pub fn pod_name(cluster: &TimCluster, database: &str) -> String {
+    format!("{}-0", object_name(cluster, database))
+}
+
 /// Returns the name of an evaluation database's volume claim, as its StatefulSet chooses it.
 pub fn claim_name(cluster: &TimCluster, database: &str) -> String {
     format!("data-{}-0", object_name(cluster, database))
@@ -81,6 +90,8 @@ pub fn found(
         is_incomplete: false,
         volume: None,
         updated: annotation(live, labels::ANNOTATION_UPDATED).and_then(|time| time.parse().ok()),
+        readiness: Readiness::Unreported,
+        server: None,
     }
 }
 
@@ -235,10 +246,15 @@ pub fn evaluation_volume(cluster: &TimCluster) -> String {
     }
 }
 
-/// Reverses [`evaluation_volume`].
-pub(super) fn evaluation_capacity(volume: &str) -> Option<String> {
+/// Returns the capacity of an evaluation database: the spec's if the volume is large enough for that, and
+/// otherwise the reverse of [`evaluation_volume`].
+pub(crate) fn evaluation_capacity(cluster: &TimCluster, volume: &str) -> Option<String> {
+    let stated = &cluster.spec.managed_databases.as_ref()?.capacity;
+    if stated.is_some() && !quantity::less(volume, &evaluation_volume(cluster)) {
+        return stated.clone();
+    }
     let mebibytes = (quantity::nanos(volume)? / (1_000_000_000 << 20) - VOLUME_RESERVE_MEBIBYTES) / 2;
-    (mebibytes > 0).then(|| format!("{mebibytes}Mi"))
+    Some(format!("{}Mi", mebibytes.max(1)))
 }
 
 /// Returns the StatefulSet of an evaluation database: one PostgreSQL pod that complies with the restricted
@@ -259,6 +275,16 @@ pub fn evaluation_stateful_set(cluster: &TimCluster, database: &str, image: &str
     }
     let mut pod_metadata = json!({"labels": database_metadata(cluster, database)["labels"]});
     common_metadata::add(&cluster.spec.common_metadata, &mut pod_metadata);
+    let mut template = json!({"metadata": pod_metadata, "spec": evaluation_pod(cluster, &name, image)});
+    if let Some(managed) = &cluster.spec.managed_databases {
+        template = overlay::merged(template, &Value::Object(managed.pod_overlay.clone()));
+    }
+    // These labels select the pod, so the overlay cannot change them.
+    let template = overlay::merged(
+        template,
+        &json!({"metadata": {"labels": selector(cluster, database)}}),
+    );
+    let has_other_image = template["spec"]["containers"][0]["image"] != image;
     let mut set = json!({
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
@@ -269,10 +295,14 @@ pub fn evaluation_stateful_set(cluster: &TimCluster, database: &str, image: &str
             // Otherwise a corrected template would never replace a pod that does not start.
             "podManagementPolicy": "Parallel",
             "selector": {"matchLabels": selector(cluster, database)},
-            "template": {"metadata": pod_metadata, "spec": evaluation_pod(cluster, &name, image)},
+            "template": template,
             "volumeClaimTemplates": [claim],
         },
     });
+    // The database returns to this image once the overlay names none.
+    if has_other_image {
+        set["metadata"]["annotations"][labels::ANNOTATION_DEFAULT_IMAGE] = image.into();
+    }
     let hash = hash(&set);
     set["metadata"]["annotations"][labels::ANNOTATION_DESIRED] = hash.into();
     set
@@ -306,17 +336,17 @@ fn evaluation_pod(cluster: &TimCluster, secret: &str, image: &str) -> Value {
             {"name": "tmp", "mountPath": "/tmp"},
         ],
     });
+    let mut security = json!({"runAsNonRoot": true, "seccompProfile": {"type": "RuntimeDefault"}});
+    if !cluster.spec.pod.platform_assigns_ids {
+        for field in ["runAsUser", "runAsGroup", "fsGroup"] {
+            security[field] = USER_ID.into();
+        }
+    }
     json!({
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "imagePullSecrets": cluster.spec.image_pull_secrets,
-        "securityContext": {
-            "runAsNonRoot": true,
-            "runAsUser": USER_ID,
-            "runAsGroup": USER_ID,
-            "fsGroup": USER_ID,
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": security,
         "containers": [container],
         "volumes": [{"name": "run", "emptyDir": {"medium": "Memory"}}, {"name": "tmp", "emptyDir": {}}],
     })

@@ -28,7 +28,7 @@ fn merge_key(list: &str) -> Option<&'static str> {
 }
 
 /// Returns `below` with `above` merged into it.
-pub(super) fn merged(mut below: Value, above: &Value) -> Value {
+pub(crate) fn merged(mut below: Value, above: &Value) -> Value {
     merge(&mut below, above, "");
     below
 }

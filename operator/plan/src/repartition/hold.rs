@@ -1,5 +1,6 @@
 //! When the operator holds a repartition: while the nodes run different versions, and the step of a balanced
-//! plan also outside its window, without approval, and while one of its own databases is unreachable.
+//! plan also outside its window, without approval, and while one of its own databases is unreachable or
+//! its target is not ready.
 
 use jiff::Timestamp;
 use tim_catalogue::{Report, repartition::HELD};
@@ -77,7 +78,12 @@ fn wanted(observed: &Observed, report: &OperationReport) -> Option<(Hold, Report
     if let Some(hold) = of_plan(observed) {
         return Some(hold);
     }
-    balanced_cluster(observed)?;
+    let status = balanced_cluster(observed)?.status.iter();
+    let mut databases = status.flat_map(|status| &status.databases);
+    if databases.any(|database| database.name == report.target && database.ready == Some(false)) {
+        let reason = format!("waiting for database {} to be ready", report.target);
+        return Some((Hold::Cutover, Report::new(&HELD, reason)));
+    }
     let danger = nodes.unreachable_database(&report.source, &report.target)?;
     Some((Hold::Cutover, Report::new(&HELD, danger.observed())))
 }

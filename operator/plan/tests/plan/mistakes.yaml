@@ -138,6 +138,8 @@ fields:
   managedDatabases.dsnSecret.key: ["", schema]
   managedDatabases.dsnSecret.suffix: [_app, schema]
   managedDatabases.maxCount: [0, schema]
+  managedDatabases.podOverlay: [fast, schema]
+  managedDatabases.readyCondition: ["", schema]
   managedDatabases.template.apiVersion: [v1, schema]
   managedDatabases.template.kind: [clusters, schema]
   managedDatabases.whenRetired: [Keep, schema]

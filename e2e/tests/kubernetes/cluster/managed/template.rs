@@ -52,7 +52,7 @@ async fn publish_dsn(sandbox: &Sandbox, number: u32) -> anyhow::Result<()> {
     sandbox.apply(&secret.to_string()).await
 }
 
-async fn until_message(cluster: &Cluster, database: &str, text: &str) -> anyhow::Result<()> {
+pub(crate) async fn until_message(cluster: &Cluster, database: &str, text: &str) -> anyhow::Result<()> {
     let has_message = |object: &TimCluster| {
         let mut databases = object.status.iter().flat_map(|status| &status.databases);
         databases.any(|entry| entry.name == database && entry.message.contains(text))

@@ -4,9 +4,10 @@ use serde_json::Value;
 
 const REDACTED: &str = "REDACTED";
 /// Fields below which every string is free-form.
-const FREE_FORM: [&str; 10] = [
+const FREE_FORM: [&str; 11] = [
     "inline",
     "overlay",
+    "podOverlay",
     "annotations",
     "serviceAccountAnnotations",
     "args",

@@ -45,6 +45,9 @@ impl<'a> Obstacles<'a> {
         if step.moves_data() && !has_dsn {
             return Some(format!("waiting for the Secret of database {target}"));
         }
+        if step.moves_data() && self.observed.managed.awaits_readiness(target, self.observed.now) {
+            return Some(format!("waiting for database {target} to be ready"));
+        }
         if let Some(report) = self.nodes.unreachable_database(source, target) {
             return Some(report.observed().to_owned());
         }

@@ -192,14 +192,19 @@ fn promote(facts: &Facts<'_>, ledger: &mut Ledger) {
         .collect();
     // A new cluster is founded on all of them, or restored into them, so that it starts balanced.
     if facts.is_new() || facts.is_restoring() {
-        if provisioning.iter().all(|database| facts.is_published(database)) {
+        if provisioning
+            .iter()
+            .all(|database| facts.is_published(database) && facts.is_ready(database))
+        {
             for database in provisioning {
                 database.weight = Some(1);
             }
         }
         return;
     }
-    let is_open = |database: &Entry| database.weight.is_some() && facts.unopened(database).is_none();
+    let is_open = |database: &Entry| {
+        database.weight.is_some() && facts.unopened(database).is_none() && facts.is_ready(database)
+    };
     let are_all_open = provisioning.iter().all(|database| is_open(database));
     for database in provisioning {
         let has_waited = facts.observed.now.duration_since(database.since.0) >= BATCH_WAIT_MAX;

@@ -1,16 +1,12 @@
-//! Applies a changed template to one database at a time, and stops at one that does not return.
+//! Applies a changed template to one database at a time, and stops at one that it harms.
 
-use jiff::{SignedDuration, Timestamp};
 use tim_crds::cluster::DatabaseState;
 
 use super::{Entry, Facts};
 use crate::{
     cluster::{facts::is_healthy, next_opening, waits::Wait},
-    managed::{Presence, is_unused},
+    managed::{Presence, SOAK, is_unused},
 };
-
-/// How long an updated database is watched. Its controller may take a while to restart it.
-const SOAK: SignedDuration = SignedDuration::from_mins(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Updates {
@@ -25,13 +21,6 @@ pub(super) fn is_outdated(facts: &Facts<'_>, database: &Entry) -> bool {
     let is_outdated =
         matches!(facts.inventory.presence(database), Presence::Ours(found) if found.is_outdated);
     is_outdated && facts.is_current(database) && !is_unused(database)
-}
-
-fn updated(facts: &Facts<'_>, database: &Entry) -> Option<Timestamp> {
-    match facts.inventory.presence(database) {
-        Presence::Ours(found) => found.updated,
-        _ => None,
-    }
 }
 
 pub(super) fn plan(facts: &Facts<'_>) -> Updates {
@@ -65,14 +54,31 @@ fn next(facts: &Facts<'_>, used: &[&Entry], wait: &mut Option<Wait>) -> Result<S
     let observed = facts.observed;
     let times = used
         .iter()
-        .filter_map(|database| Some((updated(facts, database)?, *database)));
+        .filter_map(|database| Some((facts.found(database)?.updated?, *database)));
     let latest = times.max_by_key(|(time, _)| *time);
     // A corrected template goes at once to the database that the previous one may have broken.
     if let Some((_, database)) = latest
-        && facts.unopened(database).is_some()
+        && (facts.unopened(database).is_some() || facts.fault(database).is_some())
         && is_outdated(facts, database)
     {
         return Ok(database.name.clone());
+    }
+    let soaking = latest.filter(|(time, _)| observed.now.duration_since(*time) < SOAK);
+    let opening = next_opening(&observed.cluster.spec.rollout.maintenance_windows, observed.now);
+    let pause = match soaking {
+        Some((_, database)) => Some(format!("for five minutes after that of {}", database.name)),
+        None => opening.map(|opening| format!("for the maintenance window at {opening}")),
+    };
+    let mut faulty = used.iter().filter(|database| facts.fault(database).is_some());
+    if let Some(database) = faulty.clone().find(|database| !is_outdated(facts, database)) {
+        return Err(format!("for {} to be ready", database.name));
+    }
+    // The change may be the repair of any other faulty one, so those precede the healthy ones.
+    if let Some(database) = faulty.next() {
+        return match pause {
+            Some(hold) => Err(hold),
+            None => Ok(database.name.clone()),
+        };
     }
     if let Some(database) = used.iter().find(|database| facts.unopened(database).is_some()) {
         if facts.intent.replicas > 0 {
@@ -86,13 +92,8 @@ fn next(facts: &Facts<'_>, used: &[&Entry], wait: &mut Option<Wait>) -> Result<S
         }
         return Err(format!("for {} to be reachable", database.name));
     }
-    if let Some((time, database)) = latest
-        && observed.now.duration_since(time) < SOAK
-    {
-        return Err(format!("for five minutes after that of {}", database.name));
-    }
-    if let Some(opening) = next_opening(&observed.cluster.spec.rollout.maintenance_windows, observed.now) {
-        return Err(format!("for the maintenance window at {opening}"));
+    if let Some(hold) = pause {
+        return Err(hold);
     }
     let is_moving = |database: &Entry| {
         let mut started = observed

@@ -3,7 +3,9 @@
 #![allow(clippy::panic, clippy::print_stdout, reason = "tests")]
 
 mod drills;
+mod readiness;
 mod restores;
+mod servers;
 mod site;
 mod walks;
 

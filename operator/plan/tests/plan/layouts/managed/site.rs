@@ -20,7 +20,7 @@ use tim_plan::{
     events,
     intent::{Intent, hash},
     layout,
-    managed::{self, Found, Inventory, Ledger},
+    managed::{self, Found, Inventory, Ledger, Readiness},
     observed::{Dsn, RepartitionSummary, StartFailure},
     plan,
 };
@@ -48,6 +48,8 @@ pub(super) struct Site {
     pub(super) objects: BTreeMap<String, Object>,
     /// The delays of the next object's Secret and server.
     pub(super) delays: (u32, u32),
+    /// What the controller reports about the next object that is created or updated.
+    pub(super) readiness: Readiness,
     pub(super) are_templates_allowed: bool,
     /// Whether the workload exists.
     pub(super) is_running: bool,
@@ -91,6 +93,7 @@ impl Site {
             ledger: None,
             objects: BTreeMap::new(),
             delays: (1, 2),
+            readiness: Readiness::Unreported,
             are_templates_allowed: true,
             is_running: false,
             is_founded: false,
@@ -440,6 +443,7 @@ impl Site {
                 let found = Found {
                     name: name.clone(),
                     template: managed::template_kind(&self.cluster).cloned(),
+                    readiness: self.readiness.clone(),
                     ..Found::default()
                 };
                 let (secret_in, ready_in) = self.delays;
@@ -457,8 +461,13 @@ impl Site {
                 let object = self.objects.get_mut(name).unwrap();
                 object.template = template;
                 object.found.updated = Some(now);
+                object.found.readiness = self.readiness.clone();
                 object.ready_in = self.delays.1;
             }
+            // The model has no volumes, so these are only logged.
+            managed::Action::ReplaceWorkload(_)
+            | managed::Action::ReplaceClaim(_)
+            | managed::Action::GrowVolume(_) => {}
             managed::Action::Label { name, is_retired } => {
                 self.objects.get_mut(name).unwrap().found.is_retired = *is_retired;
             }
