@@ -356,7 +356,8 @@ impl Delivery for Services {
         caller(&request)?;
         let request = request.into_inner();
         let key = request.message_key.as_ref().try_into().map_err(|_| malformed())?;
-        let context = tim_telemetry::Trace::decode(&request.traceparent).ok_or_else(malformed)?;
+        let context =
+            tim_telemetry::Trace::decode(&request.traceparent, &request.tracestate).ok_or_else(malformed)?;
         self.engine.sampled.insert(tim_core::id::MessageKey(key), context);
         Ok(Response::new(peer::KeepTraceReply {}))
     }

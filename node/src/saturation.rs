@@ -18,6 +18,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 
 #[derive(Debug)]
 struct Latencies {
+    node: Weak<Layers>,
     wait: Histogram,
     read: Histogram,
     write: Histogram,
@@ -25,7 +26,7 @@ struct Latencies {
 
 impl ConnectionObserver for Latencies {
     fn observe(&self, database: &DatabaseName, used: ConnectionUse) {
-        note_waits(database, &used);
+        note_waits(&self.node, database, &used);
         let label = [label(database)];
         self.wait.record(used.waited.as_secs_f64(), &label);
         match used.held {
@@ -37,13 +38,16 @@ impl ConnectionObserver for Latencies {
 }
 
 /// The connection has just been returned, in the task that has used it.
-fn note_waits(database: &DatabaseName, used: &ConnectionUse) {
+fn note_waits(node: &Weak<Layers>, database: &DatabaseName, used: &ConnectionUse) {
     let held = used.held.unwrap_or_default();
     if used.waited.max(held) >= waits::WAIT_MIN {
         let now = Instant::now();
         let acquired = now - held;
         waits::note(Cause::Pool, database.as_str(), acquired - used.waited, acquired);
         waits::note(Cause::Database, database.as_str(), acquired, now);
+        if let Some(node) = node.upgrade() {
+            waits::note_all(node.databases.outages(database, acquired - used.waited));
+        }
     }
 }
 
@@ -54,6 +58,7 @@ fn label(database: &DatabaseName) -> KeyValue {
 /// Registers the metrics of the connection pools, slow requests and the CPU time.
 pub(crate) fn register(node: &Arc<Layers>) {
     node.databases.store().observe_connections(Arc::new(Latencies {
+        node: Arc::downgrade(node),
         wait: histogram(&names::DATABASE_WAIT_DURATION),
         read: histogram(&names::DATABASE_READ_DURATION),
         write: histogram(&names::DATABASE_WRITE_DURATION),

@@ -49,6 +49,7 @@ async fn keep_at(runtime: &Runtime, mut nodes: BTreeSet<NodeName>, key: MessageK
         let request = KeepTraceRequest {
             message_key: Bytes::copy_from_slice(&key.0),
             traceparent: trace.encode(),
+            tracestate: trace.context().tracestate(),
         };
         if let Ok(link) = runtime.peers.links().link(&node).await {
             drop(link.delivery().keep_trace(request).await);

@@ -1,30 +1,32 @@
 //! Telemetry of an admin call: a span while it runs, and a counter when it ends.
 
 use axum::extract::Request;
+use axum::http::HeaderMap;
 use axum::middleware::Next;
 use axum::response::Response;
 use std::net::IpAddr;
 use tim_node_service::Service;
 use tim_telemetry::slow::{self, Ended};
-use tim_telemetry::{Kind, Span, Trace, TraceContext, attribute, names};
+use tim_telemetry::{Kind, RemoteParent, Span, TRACEPARENT, TRACESTATE, Trace, attribute, names};
 use tokio::time::Instant;
 
 tokio::task_local! {
-    /// The caller's span, and whether the caller has sampled it.
-    static CALLER: Option<(TraceContext, bool)>;
+    /// The request's `traceparent` and `tracestate`. They are parsed only once the caller is authenticated.
+    static CALLER: (String, String);
 }
 
 /// Makes the span of an HTTP request continue the trace in its `traceparent` header.
 pub(crate) async fn continue_trace(request: Request, next: Next) -> Response {
-    let header = request.headers().get("traceparent");
-    let caller = header.and_then(|value| {
-        let text = value.to_str().ok()?;
-        Some((
-            TraceContext::parse_any(text)?,
-            TraceContext::parse(text).is_some(),
-        ))
-    });
+    let headers = request.headers();
+    let caller = (joined(headers, TRACEPARENT), joined(headers, TRACESTATE));
     CALLER.scope(caller, next.run(request)).await
+}
+
+/// Returns the values of a repeated header as one list.
+fn joined(headers: &HeaderMap, name: &'static str) -> String {
+    let values = headers.get_all(name).into_iter();
+    let values: Vec<&str> = values.filter_map(|value| value.to_str().ok()).collect();
+    values.join(",")
 }
 
 /// The API through which a call arrives.
@@ -51,23 +53,30 @@ impl Interface {
     }
 }
 
-/// A call in progress. If it is dropped early, its span has no outcome and it is not counted.
+/// A call in progress. If it is dropped early, as when its caller disconnects, its span has no outcome and it
+/// is not counted.
 #[derive(Debug)]
 pub(crate) struct Observed {
     operation: &'static str,
     span: Span,
     ended: Ended,
+    is_observed: bool,
     /// The trace that the call's messages, hooks and webhooks continue.
     pub(crate) trace: Option<Trace>,
 }
 
 impl Observed {
+    /// Begins the call of an authenticated caller.
     pub(crate) fn begin(interface: Interface, operation: &'static str) -> Self {
-        let caller = CALLER.try_with(|caller| *caller).ok().flatten();
-        let parent = caller.map(|(context, _)| context);
-        let passed_on =
-            caller.and_then(|(context, is_sampled)| is_sampled.then_some(Trace::PassedOn(context)));
-        let mut span = Span::sampled(&names::ADMIN_CALL, Kind::Server, parent);
+        let caller = CALLER.try_with(|(parent, state)| RemoteParent::extract(parent, state));
+        Self::below(caller.ok().flatten(), interface, operation)
+    }
+
+    fn below(caller: Option<RemoteParent>, interface: Interface, operation: &'static str) -> Self {
+        let parent = caller.map(|caller| caller.context);
+        let sampled = caller.filter(|caller| caller.is_sampled);
+        let passed_on = sampled.map(|caller| Trace::PassedOn(caller.context));
+        let mut span = Span::sampled(&names::ADMIN_CALL, Kind::Server, caller);
         if span.is_recording() {
             span.set(attribute(&names::ADMIN_INTERFACE, interface.name()));
             span.set(attribute(&names::ADMIN_OPERATION, operation));
@@ -81,6 +90,7 @@ impl Observed {
             trace: span.context().map(Trace::Recorded).or(passed_on),
             span,
             ended,
+            is_observed: false,
         }
     }
 
@@ -105,7 +115,8 @@ impl Observed {
         cause: &'static str,
     ) {
         let operation = "authenticate";
-        Self::begin(interface, operation).end(service, Some(cause));
+        // An unauthenticated caller has no influence on sampling.
+        Self::below(None, interface, operation).end(service, Some(cause));
         tracing::info!(
             administrator,
             %address,
@@ -119,11 +130,24 @@ impl Observed {
     /// Ends the span and counts the call. `cause` is set if it was rejected.
     pub(crate) fn end(mut self, service: &Service, cause: Option<&'static str>) {
         service.runtime.metrics.administered(self.operation, cause);
-        slow::observe(&self.ended, &mut self.span);
+        self.observe();
         let outcome = if cause.is_some() { "refused" } else { "done" };
         self.span.set(attribute(&names::ADMIN_OUTCOME, outcome));
         if let Some(cause) = cause {
             self.span.fail(cause);
         }
+    }
+
+    /// Records the call once if it was slow or has failed.
+    fn observe(&mut self) {
+        if !std::mem::replace(&mut self.is_observed, true) {
+            slow::observe(&self.ended, &mut self.span);
+        }
+    }
+}
+
+impl Drop for Observed {
+    fn drop(&mut self) {
+        self.observe();
     }
 }

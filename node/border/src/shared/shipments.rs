@@ -17,11 +17,13 @@ pub(crate) fn encode_shipment(
     shipment: &Shipment,
     mut trace_of: impl FnMut(&Submission) -> Option<TraceContext>,
 ) -> proto::Shipment {
-    let event = |submission: &Submission| proto::ShippedEvent {
-        submission: submission.encode_replicated().unwrap_or_default(),
-        traceparent: trace_of(submission)
-            .map(|trace| trace.traceparent())
-            .unwrap_or_default(),
+    let event = |submission: &Submission| {
+        let trace = trace_of(submission);
+        proto::ShippedEvent {
+            submission: submission.encode_replicated().unwrap_or_default(),
+            traceparent: trace.map(|trace| trace.traceparent()).unwrap_or_default(),
+            tracestate: trace.map(|trace| trace.tracestate()).unwrap_or_default(),
+        }
     };
     proto::Shipment {
         conversation: encode_conversation(&shipment.conversation),

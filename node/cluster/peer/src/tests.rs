@@ -34,6 +34,7 @@ fn trace() -> peer::TraceContext {
         trace_id: Bytes::from_static(&[5; 16]),
         span_id: Bytes::from_static(&[6; 8]),
         flags: 1,
+        tracestate: "vendor=1".to_owned(),
     }
 }
 

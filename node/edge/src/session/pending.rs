@@ -39,7 +39,6 @@ pub(crate) struct Pending {
     pub(crate) is_observed: bool,
 }
 
-/// This also records a slow message whose sender has left before the outcome.
 impl Drop for Pending {
     fn drop(&mut self) {
         self.observe();
@@ -49,6 +48,10 @@ impl Drop for Pending {
 impl Pending {
     /// Records the message once if it was slow or has failed, which gives it a span.
     pub(crate) fn observe(&mut self) {
+        self.observe_with(slow::observe);
+    }
+
+    fn observe_with(&mut self, observe: fn(&Ended, &mut Span)) {
         if std::mem::replace(&mut self.is_observed, true) {
             return;
         }
@@ -66,7 +69,7 @@ impl Pending {
             message: Some((self.key.0, id)),
             ..Ended::new(&names::FRAME_MESSAGE, "message", self.began)
         };
-        slow::observe(&ended, &mut self.span);
+        observe(&ended, &mut self.span);
     }
 }
 
@@ -189,6 +192,16 @@ impl Drop for PendingQueue {
     fn drop(&mut self) {
         self.end_asking();
         self.give_back(self.bytes);
+        let in_lanes = self.in_lanes();
+        for (place, pending) in self.waiting.iter_mut().enumerate() {
+            if place < in_lanes {
+                pending.observe_with(slow::observe_abandoned);
+            } else {
+                // It has waited for the send hook until now.
+                pending.submitted = Instant::now();
+                pending.observe();
+            }
+        }
     }
 }
 

@@ -22,6 +22,7 @@ const BORDERLINE_MAX: u32 = 32;
 #[derive(Debug)]
 struct Arrival {
     at: Instant,
+    conversation: ConversationId,
     /// The first other node that it was sent to.
     home: Option<NodeName>,
 }
@@ -50,7 +51,7 @@ impl Delays {
         }
     }
 
-    pub(super) fn begin_turn(&mut self) {
+    pub(super) fn begin_turn(&mut self, databases: &Databases) {
         let now = Instant::now();
         self.now = now;
         if now.duration_since(self.swept) >= SWEEP_INTERVAL {
@@ -58,6 +59,9 @@ impl Delays {
             self.arrivals
                 .retain(|_, arrival| now.duration_since(arrival.at) < KEPT);
             self.arrivals.shrink_to(1_024);
+            for key in waits::sweep() {
+                self.explain_abandoned(MessageKey(key), databases);
+            }
         }
     }
 
@@ -65,10 +69,11 @@ impl Delays {
         self.now
     }
 
-    pub(super) fn arrived(&mut self, key: MessageKey) {
+    pub(super) fn arrived(&mut self, key: MessageKey, conversation: ConversationId) {
         if self.arrivals.len() < MESSAGES_MAX {
             self.arrivals.entry(key).or_insert(Arrival {
                 at: self.now,
+                conversation,
                 home: None,
             });
         }
@@ -94,23 +99,38 @@ impl Delays {
     }
 
     /// Files the waits of a message that leaves the shard, if it was slow.
-    pub(super) fn left(&mut self, key: MessageKey, conversation: ConversationId, databases: &Databases) {
-        let Some(Arrival { at, home }) = self.arrivals.remove(&key) else {
+    pub(super) fn left(&mut self, key: MessageKey, databases: &Databases) {
+        let Some(arrival) = self.arrivals.remove(&key) else {
             return;
         };
-        let took = self.now.duration_since(at);
-        if !slow::is_worth_explaining(took) || !(slow::is_slow(took) || self.admits_borderline()) {
-            return;
+        let took = self.now.duration_since(arrival.at);
+        let is_slow = slow::is_worth_explaining(took) && (slow::is_slow(took) || self.admits_borderline());
+        if is_slow || waits::is_awaited(key.0) {
+            self.explain(key, &arrival, databases);
         }
+    }
+
+    /// Files the waits of a message so far, if its sender has left. Such a message gets no outcome.
+    pub(super) fn explain_abandoned(&self, key: MessageKey, databases: &Databases) {
+        if waits::is_awaited(key.0)
+            && let Some(arrival) = self.arrivals.get(&key)
+        {
+            self.explain(key, arrival, databases);
+        }
+    }
+
+    fn explain(&self, key: MessageKey, arrival: &Arrival, databases: &Databases) {
+        let at = arrival.at;
         waits::attach(key.0, || {
-            if let Some(home) = home {
+            if let Some(home) = &arrival.home {
                 return vec![Wait::new(Cause::Peer, home.as_str(), at, self.now)];
             }
             // The shard's statements in that database are the message's own, or those that it has queued
             // behind.
-            let (database, _) = databases.place_slot(placement::slot(&conversation.0));
+            let (database, _) = databases.place_slot(placement::slot(&arrival.conversation.0));
             let mut found = waits::of_task(at);
             found.retain(|wait| wait.place == database.as_str());
+            found.extend(databases.outages(&database, at));
             let has_met_fence = self.fenced.is_some_and(|fenced| fenced >= at);
             let rest = if has_met_fence {
                 Cause::Cutover
@@ -120,6 +140,7 @@ impl Delays {
             found.push(Wait::new(rest, database.as_str(), at, self.now));
             found
         });
+        waits::complete(key.0);
     }
 }
 

@@ -97,7 +97,7 @@ pub(super) async fn run(
             }
         }
         let now = clock::now();
-        worker.delays.begin_turn();
+        worker.delays.begin_turn(&worker.parts.databases);
         for command in commands.drain(..) {
             worker.command(&mut shard, now, command);
         }
@@ -171,13 +171,16 @@ impl Worker {
             Input::Submit(session, submission) => {
                 // Nobody waits for a replicated event.
                 if !self.merging.has(*session) {
-                    self.delays.arrived(submission.key);
+                    self.delays.arrived(submission.key, submission.conversation);
                 }
                 self.traced.submitted(submission.key, trace);
             }
             Input::Received(_, PeerMessage::Submit(_, submission)) => {
-                self.delays.arrived(submission.key);
+                self.delays.arrived(submission.key, submission.conversation);
                 self.traced.arrived(submission.key, trace);
+            }
+            Input::Received(_, PeerMessage::Answer(_, _, _, Answer::Stored { entry, .. })) => {
+                self.delays.explain_abandoned(entry.key, &self.parts.databases);
             }
             Input::BatchDone(_, result) if is_fenced(result) => self.delays.fenced(),
             Input::Received(node, PeerMessage::LookupAnswer(request, _))
@@ -232,9 +235,8 @@ impl Worker {
                 self.delays.sent(submission.key, to);
                 self.traced.at_remote_home(submission.key)
             }
-            PeerMessage::Answer(lane, _, _, Answer::Stored { entry, .. }) => {
-                self.delays
-                    .left(entry.key, lane.conversation, &self.parts.databases);
+            PeerMessage::Answer(_, _, _, Answer::Stored { entry, .. }) => {
+                self.delays.left(entry.key, &self.parts.databases);
                 Vec::new()
             }
             PeerMessage::Deliver(pushes) => self.sending(pushes),
@@ -303,7 +305,7 @@ impl Sink for Worker {
             }
             Effect::Outcome(session, conversation, key, outcome) => {
                 self.traced.outcome(key, &outcome);
-                self.delays.left(key, conversation, &self.parts.databases);
+                self.delays.left(key, &self.parts.databases);
                 if let Some(reply) = self.told.remove(&session) {
                     self.finished.push(session);
                     drop(reply.send(outcome));
@@ -346,6 +348,9 @@ impl Sink for Worker {
     }
 
     fn committed(&mut self, entries: &[Committed]) {
+        for (entry, _) in entries.iter().flat_map(|committed| &committed.entries) {
+            self.delays.explain_abandoned(entry.key, &self.parts.databases);
+        }
         self.traced.looking_up(entries);
         self.lookups.committed(entries, self.delays.turn_began());
     }

@@ -22,11 +22,12 @@ fn to_trace(trace: TraceContext) -> peer::TraceContext {
         trace_id: Bytes::copy_from_slice(&trace.trace_id()),
         span_id: Bytes::copy_from_slice(&trace.span_id()),
         flags: trace.flags(),
+        tracestate: trace.tracestate(),
     }
 }
 
 fn trace(trace: &peer::TraceContext) -> Option<TraceContext> {
-    TraceContext::from_parts(&trace.trace_id, &trace.span_id, trace.flags)
+    TraceContext::from_parts(&trace.trace_id, &trace.span_id, trace.flags, &trace.tracestate)
 }
 
 /// Encodes a lane's message to a home.

@@ -169,7 +169,7 @@ impl Endpoint {
         let request = || {
             let mut request = Request::post(&self.url).header("content-type", "application/json");
             let signature = signature(&key, clock::wall_ms() / 1_000, body);
-            for (name, value) in signature.into_iter().chain(call.header()) {
+            for (name, value) in signature.into_iter().chain(call.headers()) {
                 request = request.header(name, value);
             }
             let request = request.body(body.clone());

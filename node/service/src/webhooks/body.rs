@@ -98,7 +98,9 @@ fn event(detailed: &Detailed) -> Option<Value> {
         json["tenant"] = Value::from(tenant.as_str());
     }
     if let Some(trace) = detailed.trace {
-        json["traceparent"] = Value::from(trace.context().traceparent());
+        for (name, value) in trace.context().headers() {
+            json[name] = Value::from(value);
+        }
     }
     json["id"] = Value::from(event_id(event));
     json["atUnixMillis"] = Value::from(event.at_ns / 1_000_000);

@@ -62,7 +62,7 @@ impl Poster {
         (mut headers, call): (Vec<(&'static str, String)>, Option<&BatchCall>),
         body: Vec<u8>,
     ) -> Result<usize, Refusal> {
-        headers.extend(call.and_then(BatchCall::header));
+        headers.extend(call.into_iter().flat_map(BatchCall::headers));
         if let Some(secret) = secret {
             headers.extend(signature(secret, clock::wall_ms() / 1_000, &body));
         }

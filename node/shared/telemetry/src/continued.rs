@@ -1,7 +1,7 @@
 //! Continues the trace of a message or of an admin call in the requests that it causes.
 
 use crate::names::{self, SpanName};
-use crate::{Kind, Span, TraceContext, attribute};
+use crate::{Kind, RemoteParent, Span, TraceContext, attribute};
 
 tokio::task_local! {
     static CURRENT: Option<Trace>;
@@ -40,15 +40,16 @@ impl Trace {
 
     /// Returns a `traceparent` for another node. Its flag says whether the cluster records the trace.
     pub fn encode(self) -> String {
-        match self {
-            Self::Recorded(context) => context.traceparent(),
-            Self::PassedOn(context) => context.unsampled_traceparent(),
-        }
+        self.context().remote(self.recorded().is_some()).traceparent()
     }
 
-    pub fn decode(traceparent: &str) -> Option<Self> {
-        let recorded = TraceContext::parse(traceparent).map(Self::Recorded);
-        recorded.or_else(|| TraceContext::parse_any(traceparent).map(Self::PassedOn))
+    pub fn decode(traceparent: &str, tracestate: &str) -> Option<Self> {
+        let RemoteParent { context, is_sampled } = RemoteParent::extract(traceparent, tracestate)?;
+        Some(if is_sampled {
+            Self::Recorded(context)
+        } else {
+            Self::PassedOn(context)
+        })
     }
 }
 
@@ -66,7 +67,7 @@ impl BatchCall {
         let parent = recorded.or_else(|| Some(traces.first()?.context()));
         let mut span = match recorded {
             Some(_) => Span::child(name, Kind::Client, parent),
-            None => Span::sampled(name, Kind::Client, parent),
+            None => Span::sampled(name, Kind::Client, parent.map(|context| context.remote(true))),
         };
         if span.is_recording() {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
@@ -79,10 +80,10 @@ impl BatchCall {
         Self { span, parent }
     }
 
-    /// Returns the request's `traceparent` header, if it belongs to a sampled trace.
-    pub fn header(&self) -> Option<(&'static str, String)> {
-        let context = self.span.context().or(self.parent)?;
-        Some(("traceparent", context.traceparent()))
+    /// Returns the request's headers of W3C Trace Context, if it belongs to a sampled trace.
+    pub fn headers(&self) -> Vec<(&'static str, String)> {
+        let context = self.span.context().or(self.parent);
+        context.map(|context| context.headers()).unwrap_or_default()
     }
 }
 
@@ -94,14 +95,16 @@ mod tests {
     fn batch_continues_its_first_recorded_trace_or_else_its_first() {
         let [one, two, three] = [1, 2, 3].map(|id| TraceContext::sampled(id, 1));
         let continued = |traces: &[Trace]| {
-            let (_, header) = BatchCall::begin(&names::WEBHOOK_POST, 5, traces).header()?;
-            Some(TraceContext::parse(&header)?.trace_id())
+            let (_, header) = BatchCall::begin(&names::WEBHOOK_POST, 5, traces)
+                .headers()
+                .pop()?;
+            Some(TraceContext::parse(&header, "")?.trace_id())
         };
         let traces = [Trace::PassedOn(one), Trace::Recorded(two), Trace::Recorded(three)];
         assert_eq!(continued(&traces), Some(two.trace_id()));
         assert_eq!(continued(&traces[..1]), Some(one.trace_id()));
         assert_eq!(
-            traces.map(|trace| Trace::decode(&trace.encode())),
+            traces.map(|trace| Trace::decode(&trace.encode(), "")),
             traces.map(Some)
         );
     }

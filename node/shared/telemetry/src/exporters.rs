@@ -40,8 +40,8 @@ macro_rules! exporter {
     };
 }
 
-/// Builds the tracer provider. It keeps every span, because [`crate::Span::root`] has already sampled
-/// messages.
+/// Builds the tracer provider. It keeps every span, because [`crate::Span`] asks the configured sampler
+/// before it builds one, and slow requests and operations are recorded regardless.
 pub(crate) fn tracer(
     settings: &Settings,
     environment: &Environment,

@@ -25,12 +25,14 @@ mod logs;
 pub mod names;
 mod operation;
 mod otlp;
+mod propagation;
 mod reference;
 mod resource;
 mod settings;
 pub mod slow;
 mod span;
 mod start;
+mod trace_state;
 pub mod waits;
 
 pub use context::TraceContext;
@@ -42,6 +44,7 @@ pub use instruments::{
 };
 pub use opentelemetry::KeyValue;
 pub use operation::{OperationTrace, RepeatSampler, current_trace, in_trace, with_trace};
+pub use propagation::{RemoteParent, TRACEPARENT, TRACESTATE};
 pub use reference::reference_markdown;
 pub use settings::Settings;
 pub use span::{Kind, Span};

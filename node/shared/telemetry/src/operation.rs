@@ -4,10 +4,10 @@
 //! or sent. The root span is emitted last, by the process that records the result.
 
 use crate::names::SpanName;
-use crate::{Kind, Span, TraceContext};
+use crate::{Kind, Span, TraceContext, span};
 use opentelemetry::Context;
 use opentelemetry::context::FutureExt as _;
-use opentelemetry::trace::{SpanContext, SpanId, TraceContextExt as _, TraceFlags, TraceId, TraceState};
+use opentelemetry::trace::{SpanId, TraceContextExt as _, TraceId};
 use opentelemetry_sdk::trace::{IdGenerator, RandomIdGenerator};
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -59,6 +59,10 @@ impl OperationTrace {
         Self::with_id(u128::from_be_bytes(key))
     }
 
+    pub(crate) fn random() -> Self {
+        Self::with_id(rand::random())
+    }
+
     fn with_id(trace: u128) -> Self {
         let span = (trace >> 64) as u64 ^ trace as u64;
         // Zero is not a valid ID.
@@ -75,9 +79,13 @@ impl OperationTrace {
         self.as_root(|| Span::root_since(name, Kind::Internal, start))
     }
 
-    /// Starts the root span, with the probability of the sampling ratio.
+    /// Starts the root span, if the sampler selects it. The sampler sees a random trace ID, because a client
+    /// can influence the key of its message.
     pub fn sampled_root(self, name: &SpanName, kind: Kind) -> Span {
-        self.as_root(|| Span::root(name, kind))
+        if !span::is_sampled(name, kind, Self::random().0.trace_id(), None) {
+            return Span::none();
+        }
+        self.as_root(|| Span::root_always(name, kind))
     }
 
     pub(crate) fn as_root(self, start: impl FnOnce() -> Span) -> Span {
@@ -97,14 +105,7 @@ impl OperationTrace {
 
     /// Makes the `tracing` spans of `work` children of the root span. They are dropped unless `is_sampled`.
     pub fn scope<F: Future>(self, is_sampled: bool, work: F) -> impl Future<Output = F::Output> {
-        let parent = SpanContext::new(
-            TraceId::from_bytes(self.0.trace_id()),
-            SpanId::from_bytes(self.0.span_id()),
-            TraceFlags::default().with_sampled(is_sampled),
-            true,
-            TraceState::NONE,
-        );
-        work.with_context(Context::new().with_remote_span_context(parent))
+        work.with_context(self.0.remote(is_sampled).otel())
     }
 }
 
@@ -156,7 +157,7 @@ mod tests {
             "00-4bf92f3577b34da600000000000000ff-4bf92f3577b34d59-01"
         );
         assert!(traceparent("a").starts_with("00-d228cb696f1a8caf78912b704e4a8964-"));
-        assert!(TraceContext::parse(&traceparent(&"0".repeat(32))).is_some());
+        assert!(TraceContext::parse(&traceparent(&"0".repeat(32)), "").is_some());
     }
 
     #[tokio::test]

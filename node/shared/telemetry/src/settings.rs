@@ -1,6 +1,7 @@
 //! The identity of a process and the destination of its telemetry.
 
 use crate::environment::Environment;
+use opentelemetry_sdk::trace::Sampler;
 use std::time::Duration;
 
 /// Input of [`crate::start`], which also reads the standard `OTEL_*` variables.
@@ -44,49 +45,79 @@ impl Settings {
         }
     }
 
-    /// Returns the share of messages to trace, or `None` if `OTEL_TRACES_SAMPLER` disables all spans.
-    pub(crate) fn ratio(&self, environment: &Environment) -> Option<f64> {
-        let Some(sampler) = environment.get("OTEL_TRACES_SAMPLER") else {
-            return Some(self.trace_ratio);
+    /// Returns the sampler of messages and requests, or `None` if `OTEL_TRACES_SAMPLER` disables all spans.
+    pub(crate) fn sampler(&self, environment: &Environment) -> Option<Sampler> {
+        let configured = Sampler::TraceIdRatioBased(self.trace_ratio);
+        let Some(name) = environment.get("OTEL_TRACES_SAMPLER") else {
+            return Some(configured);
         };
-        match sampler.to_ascii_lowercase().as_str() {
-            "always_on" | "parentbased_always_on" => Some(1.0),
-            "always_off" | "parentbased_always_off" => None,
-            "traceidratio" | "parentbased_traceidratio" => {
-                let argument = environment.get("OTEL_TRACES_SAMPLER_ARG").unwrap_or("1");
-                let ratio = argument.parse().ok().filter(|ratio| (0.0..=1.0).contains(ratio));
-                if ratio.is_none() {
-                    environment.warn(format!(
-                        "OTEL_TRACES_SAMPLER_ARG: {argument:?} is not a ratio from 0.0 to 1.0 and is ignored"
-                    ));
-                }
-                Some(ratio.unwrap_or(1.0))
-            }
+        let parent_based = |root: Sampler| Sampler::ParentBased(Box::new(root));
+        Some(match name.to_ascii_lowercase().as_str() {
+            "always_off" => return None,
+            "always_on" => Sampler::AlwaysOn,
+            "traceidratio" => ratio_sampler(environment),
+            "parentbased_always_off" => parent_based(Sampler::AlwaysOff),
+            "parentbased_always_on" => parent_based(Sampler::AlwaysOn),
+            "parentbased_traceidratio" => parent_based(ratio_sampler(environment)),
             _ => {
                 environment.warn(format!(
-                    "OTEL_TRACES_SAMPLER: {sampler:?} is not supported and is ignored"
+                    "OTEL_TRACES_SAMPLER: {name:?} is not supported and is ignored"
                 ));
-                Some(self.trace_ratio)
+                configured
             }
-        }
+        })
     }
+}
+
+fn ratio_sampler(environment: &Environment) -> Sampler {
+    let argument = environment.get("OTEL_TRACES_SAMPLER_ARG").unwrap_or("1");
+    let ratio = argument.parse::<f64>().ok();
+    let ratio = ratio.filter(|ratio| (0.0..=1.0).contains(ratio));
+    if ratio.is_none() {
+        environment.warn(format!(
+            "OTEL_TRACES_SAMPLER_ARG: {argument:?} is not a ratio from 0.0 to 1.0 and is ignored"
+        ));
+    }
+    Sampler::TraceIdRatioBased(ratio.unwrap_or(1.0))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::span::samples;
+    use crate::{Kind, TraceContext, names};
+
+    /// Returns how many of 100 evenly spread trace IDs are sampled: as a root, below a sampled parent, and
+    /// below an unsampled one.
+    fn sampled(name: &str) -> Option<[usize; 3]> {
+        let variables = [("OTEL_TRACES_SAMPLER", name), ("OTEL_TRACES_SAMPLER_ARG", "0.5")];
+        let sampler = Settings::new("test", "0").sampler(&Environment::of(&variables))?;
+        let step = u128::from(u64::MAX / 200);
+        Some([None, Some(true), Some(false)].map(|flag| {
+            let contexts = (0..100_u128).map(|number| TraceContext::sampled((2 * number + 1) * step, 1));
+            let is_sampled = |context: &TraceContext| {
+                let parent = flag.map(|is_sampled| context.remote(is_sampled));
+                samples(
+                    &sampler,
+                    &names::ADMIN_CALL,
+                    Kind::Server,
+                    context.trace_id(),
+                    parent,
+                )
+            };
+            contexts.filter(is_sampled).count()
+        }))
+    }
 
     #[test]
-    fn standard_sampler_variables_win() {
-        let ratio =
-            |variables: &[(&str, &str)]| Settings::new("test", "0").ratio(&Environment::of(variables));
-        assert_eq!(ratio(&[]), Some(0.01));
-        assert_eq!(ratio(&[("OTEL_TRACES_SAMPLER", "always_on")]), Some(1.0));
-        assert_eq!(ratio(&[("OTEL_TRACES_SAMPLER", "ALWAYS_OFF")]), None);
-        let given = [
-            ("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"),
-            ("OTEL_TRACES_SAMPLER_ARG", "0.5"),
-        ];
-        assert_eq!(ratio(&given), Some(0.5));
+    fn only_parent_based_samplers_follow_the_parent() {
+        assert_eq!(sampled(""), Some([1, 1, 1]));
+        assert_eq!(sampled("unknown"), Some([1, 1, 1]));
+        assert_eq!(sampled("ALWAYS_OFF"), None);
+        assert_eq!(sampled("always_on"), Some([100, 100, 100]));
+        assert_eq!(sampled("traceidratio"), Some([50, 50, 50]));
+        assert_eq!(sampled("parentbased_always_off"), Some([0, 100, 0]));
+        assert_eq!(sampled("parentbased_always_on"), Some([100, 100, 0]));
+        assert_eq!(sampled("parentbased_traceidratio"), Some([50, 100, 0]));
     }
 }

@@ -14,6 +14,7 @@ use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// How many requests [`recent`] returns.
@@ -244,10 +245,66 @@ pub fn observe(ended: &Ended, span: &mut Span) {
         }
         waits.extend(waits::of_task(ended.since));
         waits.retain(|wait| wait.cause != Cause::Pacing || ended.message.is_none());
-        waits.sort_by_key(|wait| Reverse(wait.duration()));
-        waits.truncate(waits::PER_REQUEST_MAX);
-        recorder.record(Class::Request, ended, &waits, now, span);
+        recorder.record(Class::Request, ended, &longest(waits), now, span);
     });
+}
+
+/// Like [`observe`], for a message that is still on its way when its sender leaves. The record ends now, but
+/// is written once the waits that are still running have been filed.
+#[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
+pub fn observe_abandoned(ended: &Ended, span: &mut Span) {
+    let now = Instant::now();
+    let message = ended.message.filter(|_| is_slow(ended.since.elapsed()));
+    let (Some((key, _)), Ok(runtime)) = (message, Handle::try_current()) else {
+        return observe(ended, span);
+    };
+    if with(|recorder| recorder.state().admit(Class::Request, now)) != Some(true) {
+        return;
+    }
+    let mut found = waits::of_task(ended.since);
+    found.retain(|wait| wait.cause != Cause::Pacing);
+    let reported = waits::await_message(key);
+    let ended = *ended;
+    let mut span = std::mem::take(span);
+    runtime.spawn(async move {
+        let mut later = reported.await;
+        later.retain(|wait| wait.from < now);
+        found.extend(later);
+        with(|recorder| recorder.record(Class::Request, &ended, &longest(found), now, &mut span));
+        span.end_at(SystemTime::now() - now.elapsed());
+    });
+}
+
+fn longest(mut waits: Vec<Wait>) -> Vec<Wait> {
+    waits.sort_by_key(|wait| Reverse(wait.duration()));
+    waits.truncate(waits::PER_REQUEST_MAX);
+    waits
+}
+
+/// [Observes](observe) a request that is dropped without a response, as when its client disconnects. It must
+/// be dropped after the request's work, which files its waits.
+#[derive(Debug)]
+pub struct Unanswered {
+    name: &'static SpanName,
+    detail: &'static str,
+    since: Instant,
+}
+
+impl Unanswered {
+    pub fn new(name: &'static SpanName, detail: &'static str, since: Instant) -> Self {
+        Self { name, detail, since }
+    }
+
+    /// Leaves it to the caller to observe the request.
+    pub fn answered(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Unanswered {
+    fn drop(&mut self) {
+        observe(&Ended::new(self.name, self.detail, self.since), &mut Span::none());
+    }
 }
 
 /// Records a delivery that was [slow](is_slow) or has failed, in the trace of its message. `span` is its
@@ -282,7 +339,7 @@ impl Recorder {
 
     fn record(&self, class: Class, ended: &Ended, waits: &[Wait], now: Instant, span: &mut Span) {
         let timeline = waits::timeline(waits, ended.since, now);
-        trace(class, ended, &timeline, now, span);
+        trace(class, ended, &timeline, span);
         let request = SlowRequest {
             name: ended.name.name,
             detail: ended.detail.to_owned(),
@@ -306,8 +363,9 @@ impl Recorder {
 }
 
 #[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
-fn trace(class: Class, ended: &Ended, timeline: &[Wait], now: Instant, span: &mut Span) {
+fn trace(class: Class, ended: &Ended, timeline: &[Wait], span: &mut Span) {
     let wall = SystemTime::now();
+    let now = Instant::now();
     let wall_time = |moment: Instant| wall - now.saturating_duration_since(moment);
     if !span.is_recording() {
         let start = wall_time(ended.since);

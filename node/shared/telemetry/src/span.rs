@@ -1,11 +1,11 @@
 //! Spans for the message path. They cost nothing if the trace is not sampled.
 
 use crate::names::SpanName;
-use crate::{TraceContext, ledger};
+use crate::{OperationTrace, RemoteParent, TraceContext, ledger};
 use opentelemetry::global::{self, BoxedSpan, BoxedTracer};
-use opentelemetry::trace::{Span as _, SpanKind, Status, Tracer as _};
+use opentelemetry::trace::{Span as _, SpanKind, Status, TraceId, Tracer as _};
 use opentelemetry::{Context, InstrumentationScope, KeyValue};
-use rand::Rng;
+use opentelemetry_sdk::trace::{Sampler, SamplingDecision, ShouldSample as _};
 use std::sync::OnceLock;
 use std::time::SystemTime;
 
@@ -24,18 +24,43 @@ pub enum Kind {
 #[derive(Debug, Default)]
 pub struct Span(Option<Box<BoxedSpan>>);
 
-/// A root span is sampled if a random `u32` is below this value. Set by [`crate::start`].
-static THRESHOLD: OnceLock<u64> = OnceLock::new();
+/// Set by [`crate::start`] if traces are exported.
+static SAMPLER: OnceLock<Sampler> = OnceLock::new();
 static TRACER: OnceLock<BoxedTracer> = OnceLock::new();
 
-pub(crate) fn sample(ratio: f64) {
-    let threshold = (ratio.clamp(0.0, 1.0) * 4_294_967_296.0) as u64;
-    // A second start in one process (tests) keeps the first ratio.
-    let _ = THRESHOLD.set(threshold);
+pub(crate) fn use_sampler(sampler: Sampler) {
+    // A second start in one process (tests) keeps the first sampler.
+    let _ = SAMPLER.set(sampler);
 }
 
 pub(crate) fn is_exporting() -> bool {
-    THRESHOLD.get().is_some()
+    SAMPLER.get().is_some()
+}
+
+/// Returns a sampler's decision. Without a parent, this allocates nothing.
+pub(crate) fn samples(
+    sampler: &Sampler,
+    name: &SpanName,
+    kind: Kind,
+    trace_id: [u8; 16],
+    parent: Option<RemoteParent>,
+) -> bool {
+    let parent = parent.map(RemoteParent::otel);
+    let trace_id = TraceId::from_bytes(trace_id);
+    let result = sampler.should_sample(parent.as_ref(), trace_id, name.name, &kind.otel(), &[], &[]);
+    result.decision == SamplingDecision::RecordAndSample
+}
+
+pub(crate) fn is_sampled(
+    name: &SpanName,
+    kind: Kind,
+    trace_id: [u8; 16],
+    parent: Option<RemoteParent>,
+) -> bool {
+    match SAMPLER.get() {
+        Some(sampler) => samples(sampler, name, kind, trace_id, parent),
+        None => ledger::lacks(name),
+    }
 }
 
 fn tracer() -> &'static BoxedTracer {
@@ -65,28 +90,30 @@ impl Span {
         Self(None)
     }
 
-    /// Starts a trace, with the probability of the sampling ratio.
+    /// Starts a trace, if the sampler selects it.
     pub fn root(name: &SpanName, kind: Kind) -> Self {
-        Self::sampled(name, kind, None)
-    }
-
-    /// Like [`Span::root`], but continues the trace of a caller that has one. The caller's own sampling
-    /// decision does not count, so it cannot make this process export more.
-    pub fn sampled(name: &SpanName, kind: Kind, caller: Option<TraceContext>) -> Self {
-        let is_sampled = match THRESHOLD.get() {
-            Some(&threshold) => threshold > 0 && u64::from(rand::rng().random::<u32>()) < threshold,
-            None => ledger::lacks(name),
-        };
-        if !is_sampled {
+        let trace = OperationTrace::random();
+        if !is_sampled(name, kind, trace.context().trace_id(), None) {
             return Self::none();
         }
-        let parent = caller.map_or_else(Context::new, |caller| caller.parent());
-        Self::begin(name, kind, &parent, None)
+        trace.as_root(|| Self::root_always(name, kind))
+    }
+
+    /// Like [`Span::root`], but continues the trace of a caller that has one. The caller's trace ID or its
+    /// sampling decision then decides, so the caller must be authenticated.
+    pub fn sampled(name: &SpanName, kind: Kind, caller: Option<RemoteParent>) -> Self {
+        let Some(RemoteParent { context, .. }) = caller else {
+            return Self::root(name, kind);
+        };
+        if !is_sampled(name, kind, context.trace_id(), caller) {
+            return Self::none();
+        }
+        Self::child(name, kind, Some(context))
     }
 
     /// Starts a trace regardless of the sampling ratio, if traces are exported. Use it for rare work.
     pub fn root_always(name: &SpanName, kind: Kind) -> Self {
-        if THRESHOLD.get().is_none() && !ledger::lacks(name) {
+        if !is_exporting() && !ledger::lacks(name) {
             return Self::none();
         }
         Self::begin(name, kind, &Context::new(), None)
@@ -94,7 +121,7 @@ impl Span {
 
     /// Like [`Span::root_always`], with an earlier start time.
     pub(crate) fn root_since(name: &SpanName, kind: Kind, start: SystemTime) -> Self {
-        if THRESHOLD.get().is_none() {
+        if !is_exporting() {
             return Self::none();
         }
         Self::begin(name, kind, &Context::new(), Some(start))

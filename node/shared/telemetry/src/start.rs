@@ -57,15 +57,17 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     let resource = resource::resource(settings, &environment);
     let registry = prometheus::Registry::new();
     let meter = exporters::meter(settings, &environment, resource.clone(), &registry)?;
-    let ratio = settings.ratio(&environment);
-    let tracer = ratio.and_then(|_| exporters::tracer(settings, &environment, resource.clone()));
+    let sampler = settings.sampler(&environment);
+    let tracer = sampler
+        .as_ref()
+        .and_then(|_| exporters::tracer(settings, &environment, resource.clone()));
     let logger = exporters::logger(settings, &environment, resource);
     global::set_meter_provider(meter.clone());
     slow::start(settings.slow_request);
     global::set_text_map_propagator(TraceContextPropagator::new());
-    if let (Some(tracer), Some(ratio)) = (&tracer, ratio) {
+    if let (Some(tracer), Some(sampler)) = (&tracer, sampler) {
         global::set_tracer_provider(tracer.clone());
-        span::sample(ratio);
+        span::use_sampler(sampler);
         ledger::EXPORTS_TRACES.store(true, Ordering::Relaxed);
     }
     let tracer = tracer.or_else(ledger::tracer);

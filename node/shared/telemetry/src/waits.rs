@@ -8,6 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::task;
 use tokio::time::Instant;
 
@@ -21,6 +22,11 @@ const MESSAGES_MAX: usize = 1_024;
 pub const PER_REQUEST_MAX: usize = 32;
 /// A message's waits that nobody has collected are evicted after this time.
 const UNCOLLECTED_MAX: Duration = Duration::from_secs(5);
+/// After this time, the waits of an [awaited](await_message) message are filed although it is still on its
+/// way.
+const OVERDUE: Duration = Duration::from_secs(20);
+/// Longest time for which a message is awaited. It leaves its shard time to notice that it is overdue.
+const AWAITED_MAX: Duration = Duration::from_secs(35);
 
 /// What a request has waited for. Where two waits overlap, the later variant is the more specific one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,12 +46,14 @@ pub enum Cause {
     Cutover,
     /// A database's response.
     Database,
-    /// A connection to a database.
+    /// A free connection to a database.
     Pool,
+    /// A database to which the node cannot connect.
+    Unreachable,
 }
 
 impl Cause {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::Pacing,
         Self::Client,
         Self::Presence,
@@ -55,6 +63,7 @@ impl Cause {
         Self::Cutover,
         Self::Database,
         Self::Pool,
+        Self::Unreachable,
     ];
 
     /// Returns the name in telemetry, in the status and between nodes.
@@ -69,6 +78,7 @@ impl Cause {
             Self::Cutover => "cutover",
             Self::Database => "database",
             Self::Pool => "pool",
+            Self::Unreachable => "unreachable",
         }
     }
 
@@ -105,11 +115,21 @@ impl Wait {
 struct Filed {
     of_tasks: VecDeque<(task::Id, Wait)>,
     of_messages: HashMap<[u8; 16], (Instant, Vec<Wait>)>,
+    /// The messages whose sender has left. The rate limit of records and [`AWAITED_MAX`] bound them.
+    awaited: HashMap<[u8; 16], Awaited>,
+}
+
+struct Awaited {
+    since: Instant,
+    /// A message that is sent again has a record for each attempt.
+    records: Vec<oneshot::Sender<Vec<Wait>>>,
 }
 
 static FILED: LazyLock<Mutex<Filed>> = LazyLock::new(Mutex::default);
 /// Spares the lock while no message is slow.
 static HAS_MESSAGES: AtomicBool = AtomicBool::new(false);
+/// Spares the lock while no message is awaited.
+static HAS_AWAITED: AtomicBool = AtomicBool::new(false);
 
 fn filed() -> MutexGuard<'static, Filed> {
     FILED.lock().unwrap_or_else(PoisonError::into_inner)
@@ -187,6 +207,67 @@ pub fn detach(key: [u8; 16]) -> Vec<Wait> {
     let found = of_messages.remove(&key);
     HAS_MESSAGES.store(!of_messages.is_empty(), Ordering::Relaxed);
     found.map(|(_, waits)| waits).unwrap_or_default()
+}
+
+/// Returns the waits of a message once they are [complete]. A wait is filed only when it ends, and the
+/// conversation's home reports its own with the response.
+pub(crate) fn await_message(key: [u8; 16]) -> impl Future<Output = Vec<Wait>> {
+    let (record, reported) = oneshot::channel();
+    let mut all = filed();
+    let awaited = all.awaited.entry(key).or_insert_with(|| Awaited {
+        since: Instant::now(),
+        records: Vec::new(),
+    });
+    awaited.records.push(record);
+    HAS_AWAITED.store(true, Ordering::Relaxed);
+    drop(all);
+    async move {
+        match tokio::time::timeout(AWAITED_MAX, reported).await {
+            Ok(Ok(waits)) => waits,
+            _ => {
+                complete(key);
+                detach(key)
+            }
+        }
+    }
+}
+
+/// Returns whether a record waits for this message's waits.
+pub fn is_awaited(key: [u8; 16]) -> bool {
+    HAS_AWAITED.load(Ordering::Relaxed) && filed().awaited.contains_key(&key)
+}
+
+/// Passes a message's waits to the records that await them. They stay filed, for a sender that has returned.
+pub fn complete(key: [u8; 16]) {
+    if !HAS_AWAITED.load(Ordering::Relaxed) {
+        return;
+    }
+    let mut all = filed();
+    let Some(awaited) = all.awaited.remove(&key) else {
+        return;
+    };
+    HAS_AWAITED.store(!all.awaited.is_empty(), Ordering::Relaxed);
+    let waits = all.of_messages.get(&key).map(|(_, waits)| waits.clone());
+    drop(all);
+    for record in awaited.records {
+        drop(record.send(waits.clone().unwrap_or_default()));
+    }
+}
+
+/// Evicts the waits that nobody will collect, and returns the awaited messages that are overdue. Call it at
+/// least every 10 s.
+pub fn sweep() -> Vec<[u8; 16]> {
+    let mut all = filed();
+    all.of_messages
+        .retain(|_, (since, _)| since.elapsed() < 2 * AWAITED_MAX);
+    HAS_MESSAGES.store(!all.of_messages.is_empty(), Ordering::Relaxed);
+    let mut overdue = Vec::new();
+    for (key, awaited) in &all.awaited {
+        if awaited.since.elapsed() >= OVERDUE {
+            overdue.push(*key);
+        }
+    }
+    overdue
 }
 
 /// Divides the time from `from` to `until` among overlapping waits. The most specific cause wins.

@@ -15,6 +15,7 @@ mod galera;
 mod handshake;
 mod hosts;
 mod lease;
+mod outage;
 mod pool;
 mod routing;
 mod session;

@@ -480,6 +480,14 @@ impl Database {
         }
     }
 
+    /// Returns the latest periods in which no connection to the server could be opened.
+    pub fn outages(&self) -> Vec<std::ops::Range<tokio::time::Instant>> {
+        match &self.inner.connections {
+            Connections::Sqlite(_) => Vec::new(),
+            Connections::Server(pool) => pool.outages(),
+        }
+    }
+
     /// Lowers the maximum size of a server's pool below [`Limits::connections`], or restores it.
     pub fn limit_connections(&self, most: u32) {
         if let Connections::Server(pool) = &self.inner.connections {

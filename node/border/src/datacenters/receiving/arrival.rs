@@ -50,8 +50,10 @@ impl Arrival {
             if submission.conversation != self.conversation || !fits_conversation(&submission) {
                 return Err(MalformedEvent("belongs to another conversation"));
             }
-            self.events
-                .push((submission, TraceContext::parse(&event.traceparent)));
+            self.events.push((
+                submission,
+                TraceContext::parse(&event.traceparent, &event.tracestate),
+            ));
         }
         Ok(())
     }

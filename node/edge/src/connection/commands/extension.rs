@@ -11,7 +11,7 @@ use tim_node_service::accounts::Requester;
 use tim_node_service::policy::{Ordering, Policy, Route};
 use tim_node_service::{Error, messenger};
 use tim_store::Priority;
-use tim_telemetry::slow::{self, Ended};
+use tim_telemetry::slow::{self, Ended, Unanswered};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::{ClientFrame, Encoding, WireStruct};
@@ -27,6 +27,7 @@ pub(super) struct Call {
     pub(super) policy: Policy,
     since: Instant,
     span: Span,
+    unanswered: Unanswered,
 }
 
 /// Runs a request after the session's earlier messages have been stored.
@@ -128,13 +129,15 @@ impl Call {
         if span.is_recording() {
             span.set(attribute(&names::REQUEST_OP, policy.name));
         }
+        let since = Instant::now();
         let call = Self {
             id: request
                 .as_ref()
                 .map_or_else(|_| frame_id::of(frame), |request| Some(request.id)),
             policy,
-            since: Instant::now(),
+            since,
             span,
+            unanswered: Unanswered::new(&names::FRAME_REQUEST, policy.name, since),
         };
         (call, request)
     }
@@ -168,6 +171,7 @@ impl Call {
             server_error: error_type.filter(|_| is_server_error),
             ..Ended::new(&names::FRAME_REQUEST, self.policy.name, self.since)
         };
+        self.unanswered.answered();
         slow::observe(&ended, &mut self.span);
         edge.runtime
             .metrics

@@ -17,7 +17,7 @@ use tim_node_service::Error;
 use tim_node_service::accounts::login;
 use tim_node_service::accounts::login::LoggedIn;
 use tim_store::Priority;
-use tim_telemetry::slow::{self, Ended};
+use tim_telemetry::slow::{self, Ended, Unanswered};
 use tim_telemetry::{Kind, Span, attribute, names};
 use tim_wire::{ClientFrame, Command, ConnectionId, Encoding, ErrorCode, Tid, TimAck, TimAuth, WireStruct};
 use tokio::time::Instant;
@@ -28,15 +28,18 @@ struct Attempt {
     span: Span,
     /// The `error.type` if the server has failed.
     server_error: Option<&'static str>,
+    unanswered: Unanswered,
 }
 
 /// Starts a login.
 pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     let encoding = frame.encoding;
+    let begun = clock::ordered_now();
     let attempt = Attempt {
-        begun: clock::ordered_now(),
+        begun,
         span: Span::root(&names::FRAME_LOGIN, Kind::Server),
         server_error: None,
+        unanswered: Unanswered::new(&names::FRAME_LOGIN, "login", begun),
     };
     if !connection.edge.runtime.takes_logins() {
         return elsewhere(connection, attempt);
@@ -102,6 +105,7 @@ fn record(connection: &Connection, outcome: &'static str, mut attempt: Attempt) 
         server_error: attempt.server_error,
         ..Ended::new(&names::FRAME_LOGIN, "login", attempt.begun)
     };
+    attempt.unanswered.answered();
     slow::observe(&ended, &mut attempt.span);
     attempt.span.set(attribute(&names::LOGIN_OUTCOME, outcome));
     connection.edge.runtime.metrics.login_duration.record(

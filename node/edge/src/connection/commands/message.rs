@@ -15,7 +15,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::session::Receiver;
 use tim_node_service::{self as service, Draft, Error, Prepared, Relay, Unmoderated, tim};
 use tim_store::Priority;
-use tim_telemetry::slow::{self, Ended};
+use tim_telemetry::slow::{self, Ended, Unanswered};
 use tim_telemetry::{Kind, OperationTrace, Span, Trace, TraceContext, attribute, names};
 use tim_wire::extension::login::EXTENSIONS;
 use tim_wire::extension::message::{EDIT, REACTION};
@@ -58,22 +58,26 @@ pub(super) fn submit(
         Err(error) => return fail(connection, error),
     };
     let began = connection.now().instant;
+    let unanswered = Unanswered::new(&names::FRAME_MESSAGE, "message", began);
     connection.call(
         "message",
         |service, principal| {
             Priority::Commit.scope(async move { service.send_path.prepare(&principal, command).await })
         },
-        move |connection, prepared| match prepared {
-            Ok(Prepared::Store(draft)) => enqueue(connection, frame, began, draft),
-            Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, began, unmoderated),
-            Ok(Prepared::Relay(transient)) => relay(connection, transient, fail),
-            Err(error) => {
-                let ended = Ended {
-                    server_error: error.is_server_error().then(|| error.name()),
-                    ..Ended::new(&names::FRAME_MESSAGE, "message", began)
-                };
-                slow::observe(&ended, &mut Span::none());
-                fail(connection, error);
+        move |connection, prepared| {
+            unanswered.answered();
+            match prepared {
+                Ok(Prepared::Store(draft)) => enqueue(connection, frame, began, draft),
+                Ok(Prepared::Moderate(unmoderated)) => moderate(connection, frame, began, unmoderated),
+                Ok(Prepared::Relay(transient)) => relay(connection, transient, fail),
+                Err(error) => {
+                    let ended = Ended {
+                        server_error: error.is_server_error().then(|| error.name()),
+                        ..Ended::new(&names::FRAME_MESSAGE, "message", began)
+                    };
+                    slow::observe(&ended, &mut Span::none());
+                    fail(connection, error);
+                }
             }
         },
     );

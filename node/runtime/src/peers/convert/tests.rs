@@ -5,7 +5,7 @@ use tim_core::delivery::Addressee;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Seq, SessionId};
 
 fn sampled() -> TraceContext {
-    TraceContext::from_parts(&[5; 16], &[6; 8], 1).unwrap()
+    TraceContext::from_parts(&[5; 16], &[6; 8], 1, "vendor=1").unwrap()
 }
 
 #[test]
@@ -45,4 +45,5 @@ fn invalid_trace_context_is_ignored() {
         assert_eq!(trace(&context), None);
     }
     assert_eq!(trace(&to_trace(sampled())), Some(sampled()));
+    assert_eq!(to_trace(sampled()).tracestate, "vendor=1");
 }

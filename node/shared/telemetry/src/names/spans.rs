@@ -58,7 +58,7 @@ spans! {
 
     WAIT = "tim.wait CAUSE" {
         kind: "INTERNAL",
-        description: "a wait of a slow or failed request or delivery; child of its span. CAUSE is `database`, `pool`, `queue`, `cutover`, `send_hook`, `peer`, `presence`, `client` or `pacing`",
+        description: "a wait of a slow or failed request or delivery; child of its span. CAUSE is `database`, `pool`, `unreachable`, `queue`, `cutover`, `send_hook`, `peer`, `presence`, `client` or `pacing`",
         attributes: [WAIT_PLACE],
     }
 

@@ -3,6 +3,7 @@
 //! It opens one connection at a time, in a task of its own: a slow server sees no burst of handshakes, and a
 //! request that is cancelled never aborts one. MySQL blocks a host after 100 aborted handshakes in a row.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use super::abandoned::{self, Abandoned};
 use super::activity::Activity;
 use super::handshake::{Connection, Connector};
 use super::lease::Remains;
+use super::outage::Outages;
 use super::{CommitCheck, Isolation, LIFETIME_MAX, Lease, Limits, Lineage, Purpose, within};
 use crate::sql::dsn::Server;
 use crate::sql::error::{DriverError, Fault};
@@ -76,6 +78,7 @@ struct State {
     connecting: bool,
     /// The latest connection attempt, if it failed.
     failure: Option<Failure>,
+    outages: Outages,
     /// Connections opened before this are not reused.
     retired: Option<Instant>,
     /// When a working connection was last released, and when that one had been opened.
@@ -195,6 +198,10 @@ impl Pool {
         }
     }
 
+    pub(crate) fn outages(&self) -> Vec<Range<Instant>> {
+        self.state().outages.latest(Instant::now())
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -266,6 +273,7 @@ impl Pool {
         let waits = self.is_quiet(&state) && state.leased > 0 && requested.elapsed() < QUIET_WAIT;
         if has_room && !state.connecting && !waits {
             state.connecting = true;
+            state.outages.connecting(Instant::now());
             if !std::mem::replace(&mut state.sweeping, true) {
                 tokio::spawn(sweep(Arc::downgrade(&self.0)));
             }
@@ -410,6 +418,11 @@ impl Pool {
         let connected = self.commit_check().connect(self.connector()).await;
         let mut state = self.state();
         state.connecting = false;
+        // A server that is out of connections has responded too.
+        let fault = connected.as_ref().err().map(|error| &error.fault);
+        if fault.is_none_or(|fault| *fault == Fault::Crowded) {
+            state.outages.reached(Instant::now());
+        }
         let previous = state.failure.take();
         match connected {
             Ok(connection) if state.closed => close_later(connection),
@@ -456,7 +469,9 @@ impl Pool {
             }
         }
         if let Some(connection) = connection {
-            state.last_release = Some((Instant::now(), connection.opened));
+            let now = Instant::now();
+            state.last_release = Some((now, connection.opened));
+            state.outages.reached(now);
             let is_retired = state.retired.is_some_and(|retired| connection.opened <= retired);
             if state.closed || is_retired || connection.opened.elapsed() > LIFETIME_MAX {
                 close_later(connection);
