@@ -14,7 +14,7 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  # The README's two commands, without root. The scenarios on virtual time are compiled only on Linux.
+  # The README's commands, without root or GNU tools. The scenarios on virtual time are compiled only on Linux.
   macos:
     runs-on: macos-15
     timeout-minutes: 90
@@ -30,6 +30,8 @@ jobs:
             ~/.cargo/registry
             target
           key: macos-${{ hashFiles('rust-toolchain.toml', 'Cargo.toml', 'Cargo.lock') }}
+      - name: Build the site
+        run: e2e/site/build
       - name: Start, scale and stop a cluster
         run: |
           cargo tim up --detach

@@ -13,6 +13,7 @@ mod install_script;
 mod invariants;
 mod layers;
 mod links;
+mod macos_scripts;
 mod manifests;
 mod monitoring;
 mod release;
