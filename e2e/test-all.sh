@@ -216,8 +216,8 @@ style_tier() {
     step "WebAssembly module" node/clients/e2ee/wasm/generate --check
     step "chat page's vendored files" node node/clients/web/vendor/generate.mjs --check
     step "SDK types" node/clients/node_modules/.bin/tsc --project node/clients/typescript --noEmit
-    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/check_style.py e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/kubernetes/metrics_adapter.py e2e/observability.py e2e/push examples/backend examples/bot examples/email
-    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/check_style.py e2e/benchmark.py e2e/fixtures/generate.py e2e/kubernetes/metrics_adapter.py e2e/observability.py examples/backend examples/bot examples/email
+    step "ruff" ruff check --no-cache --target-version py310 e2e/api e2e/check_style.py e2e/benchmark.py e2e/benchmarks e2e/browser/support e2e/fixtures e2e/interop e2e/kubernetes/metrics_adapter.py e2e/npm_pins.py e2e/observability.py e2e/push examples/backend examples/bot examples/email
+    step "Python types" mypy --strict --cache-dir /dev/null --python-version 3.10 e2e/api e2e/check_style.py e2e/benchmark.py e2e/fixtures/generate.py e2e/kubernetes/metrics_adapter.py e2e/npm_pins.py e2e/observability.py examples/backend examples/bot examples/email
     step "site and its links" e2e/site/check
     step "bans, licences, sources" cargo-deny --log-level error check bans licenses sources
     step "style of the bindings" bindings_style
