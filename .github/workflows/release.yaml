@@ -3,6 +3,8 @@ name: Release
 on:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+  # A rehearsal, which runs every job but `publish`.
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -11,7 +13,39 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yaml
 
+  pins:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Check the pinned dependencies of every platform
+        run: e2e/release/check-pins
+
+  # The long builds need this job, so it also has the checks that should fail early.
+  site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Check that the tag is the version, and has release notes
+        if: github.event_name == 'push'
+        run: e2e/release/notes "$GITHUB_REF_NAME"
+      - name: Build the manual for all archives
+        run: e2e/site/build "$RUNNER_TEMP/site"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site
+          path: ${{ runner.temp }}/site
+          # Pages may link to any file of the repository.
+          include-hidden-files: true
+          if-no-files-found: error
+
   build:
+    needs: site
     strategy:
       matrix:
         include:
@@ -31,8 +65,12 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
       - name: Install the toolchain in rust-toolchain.toml
         run: rustup toolchain install
-      - name: Check that the tag is the version
-        run: test "v$(cargo pkgid tim-cli | cut -d@ -f2)" = "$GITHUB_REF_NAME"
+      - uses: actions/download-artifact@v4
+        with:
+          name: site
+          path: ${{ runner.temp }}/site
+      - name: Use that site as the manual
+        run: echo "TIM_RELEASE_SITE=$RUNNER_TEMP/site" >>"$GITHUB_ENV"
       - name: Install Podman and Skopeo
         run: sudo apt-get update && sudo apt-get install --yes podman skopeo
       - name: Build the programs for an old glibc, and check their symbol versions
@@ -59,6 +97,7 @@ jobs:
           if-no-files-found: error
 
   macos:
+    needs: site
     runs-on: macos-15
     timeout-minutes: 300
     steps:
@@ -67,10 +106,12 @@ jobs:
           persist-credentials: false
       - name: Install the toolchain in rust-toolchain.toml
         run: rustup toolchain install
-      - name: Install the GNU tools that the release scripts use
-        run: |
-          brew install coreutils gnu-tar
-          for package in coreutils gnu-tar; do echo "$(brew --prefix "$package")/libexec/gnubin"; done >>"$GITHUB_PATH"
+      - uses: actions/download-artifact@v4
+        with:
+          name: site
+          path: ${{ runner.temp }}/site
+      - name: Use that site as the manual
+        run: echo "TIM_RELEASE_SITE=$RUNNER_TEMP/site" >>"$GITHUB_ENV"
       - name: Build the archive
         run: e2e/release/archive "$RUNNER_TEMP/archive"
       - name: Install it, and chat
@@ -136,15 +177,10 @@ jobs:
           path: packages
           if-no-files-found: error
 
-  publish:
-    needs: [test, build, macos, kotlin]
+  collect:
+    needs: [build, macos, kotlin]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    permissions:
-      contents: write
-      packages: write
-      # Sigstore certifies this workflow's identity, so there is no signing key to keep.
-      id-token: write
     steps:
       - uses: actions/checkout@v4
         with:
@@ -160,18 +196,38 @@ jobs:
         with:
           name: macos
           path: packages
+      - name: Combine the architectures, and add the bindings, the macOS archive and the install script
+        run: e2e/release/collect artifacts "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download" packages build-amd64 build-arm64
+      - name: Install from the result, and chat
+        run: e2e/release/check release artifacts
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: artifacts
+          if-no-files-found: error
+
+  publish:
+    if: github.event_name == 'push'
+    needs: [test, pins, collect]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+      # Sigstore certifies this workflow's identity, so there is no signing key to keep.
+      id-token: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+          path: artifacts
       - name: Install Cosign
         run: |
           e2e/install-tools cosign
           echo "$HOME/.cache/timcluster/bin" >>"$GITHUB_PATH"
-      - name: Combine the architectures
-        run: e2e/release/merge artifacts build-amd64 build-arm64
-      - name: Add the bindings, the macOS archive and the install script
-        run: |
-          sed "s|^from=\$|from=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases/download/$GITHUB_REF_NAME|" e2e/release/install.sh >packages/install.sh
-          grep -q '^from=https://' packages/install.sh
-          (cd packages && sha256sum -- *) >>artifacts/SHA256SUMS
-          mv packages/* artifacts
       # Skopeo, Helm and Cosign all read Docker's credentials.
       - name: Log in to the registry
         env:
@@ -194,5 +250,5 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          awk -v heading="## ${GITHUB_REF_NAME#v}" '/^## / { inside = index($0, heading) == 1; next } inside' CHANGELOG.md >notes.md
+          e2e/release/notes "$GITHUB_REF_NAME" >notes.md
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md artifacts/*
