@@ -23,6 +23,7 @@ pub struct Span {
     pub trace: Vec<u8>,
     pub id: Vec<u8>,
     pub parent: Vec<u8>,
+    pub tracestate: String,
     /// The IDs of the linked spans.
     pub links: Vec<Vec<u8>>,
     pub name: String,
@@ -78,6 +79,7 @@ impl TraceService for Collector {
                     trace: span.trace_id,
                     id: span.span_id,
                     parent: span.parent_span_id,
+                    tracestate: span.trace_state,
                     links: span.links.into_iter().map(|link| link.span_id).collect(),
                     name: span.name,
                     node: node.clone(),

@@ -447,6 +447,11 @@ impl Raw {
     }
 
     pub async fn close(mut self) {
+        self.disconnect().await;
+    }
+
+    /// As [`Self::close`], for a client that its owner replaces later.
+    pub async fn disconnect(&mut self) {
         let _ = self.socket.close(None).await;
     }
 }

@@ -1,5 +1,6 @@
 //! With default sampling and one cause at a time, a request's longest wait names the cause, and its waits
-//! cover 90 % of its time. While every message is slow, the spans stay within the rate limit.
+//! cover 90 % of its time, also if its sender disconnects. While every message is slow, the spans stay within
+//! the rate limit.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
@@ -11,13 +12,38 @@ use crate::support::receiver::Receiver;
 use crate::support::repartition::{await_control_group, split_request, start};
 use crate::support::{TestCluster, eventually, operator};
 use sqlx::{Connection as _, PgConnection};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 use tim_wire::Encoding;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const STALL: Duration = Duration::from_millis(1_500);
+/// When a sender that does not wait disconnects.
+const SENDER_TIMEOUT: Duration = Duration::from_millis(1_200);
 /// A busy machine can delay a node at a point where no wait is noted.
 const ATTEMPTS: usize = 3;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Sender {
+    Waits,
+    Disconnects,
+}
+
+impl Sender {
+    /// Sends a message, and returns its ID.
+    async fn send(self, client: &mut Raw, to: &str) -> i64 {
+        static NEXT_ID: AtomicI64 = AtomicI64::new(1);
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let text = format!("slow {id}");
+        if self == Self::Waits {
+            return client.send_text(to, &text).await.id.unwrap();
+        }
+        client.say_with_id(to, &text, Some(id)).await;
+        sleep(SENDER_TIMEOUT).await;
+        client.disconnect().await;
+        id
+    }
+}
 
 /// Alice is logged in at the first node, and has written to Bob.
 struct Chat {
@@ -53,13 +79,18 @@ impl Chat {
     }
 
     /// Sends a message, and ends its stall with `release`.
-    async fn stalled(&mut self, release: impl Future<Output = ()>) -> Trace {
+    async fn stalled(&mut self, sender: Sender, release: impl Future<Output = ()>) -> Trace {
         let release = async {
             sleep(STALL).await;
             release.await;
         };
-        let (sent, ()) = tokio::join!(self.alice.send_text(&self.bob_id, "slow"), release);
-        Trace::of(&self.collector, sent.id.unwrap()).await
+        let (id, ()) = tokio::join!(sender.send(&mut self.alice, &self.bob_id), release);
+        let trace = Trace::of(&self.collector, id).await;
+        if sender == Sender::Disconnects {
+            Box::pin(self.cluster.ready(0)).await;
+            self.alice = Box::pin(self.cluster.login(0, "alice")).await;
+        }
+        trace
     }
 }
 
@@ -92,16 +123,18 @@ impl Trace {
     }
 }
 
-async fn check(cause: &str, place: Option<&str>, mut incident: impl AsyncFnMut() -> Trace) {
-    let mut unexplained = Vec::new();
-    for _ in 0..ATTEMPTS {
-        let trace = Box::pin(incident()).await;
-        if trace.is_explained_by(cause, place) {
-            return;
+async fn check(cause: &str, place: Option<&str>, mut incident: impl AsyncFnMut(Sender) -> Trace) {
+    for sender in [Sender::Waits, Sender::Disconnects] {
+        let mut unexplained = Vec::new();
+        loop {
+            let trace = Box::pin(incident(sender)).await;
+            if trace.is_explained_by(cause, place) {
+                break;
+            }
+            unexplained.push(trace);
+            assert!(unexplained.len() < ATTEMPTS, "{sender:?}: {unexplained:#?}");
         }
-        unexplained.push(trace);
     }
-    panic!("{unexplained:#?}");
 }
 
 /// Also returns an administrator's connection.
@@ -123,9 +156,21 @@ async fn run(connection: &mut PgConnection, statements: &'static str) {
 async fn locked_table() {
     let server = Server::start(Kind::Postgres).unwrap();
     let (mut chat, mut administrator) = Box::pin(on_postgres(&server, "")).await;
-    check("database", Some("d0"), async || {
+    check("database", Some("d0"), async |sender: Sender| {
         run(&mut administrator, "BEGIN; LOCK TABLE tim_message").await;
-        chat.stalled(run(&mut administrator, "ROLLBACK")).await
+        chat.stalled(sender, run(&mut administrator, "ROLLBACK")).await
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "starts processes"]
+async fn stopped_database() {
+    let mut server = Server::start(Kind::Postgres).unwrap();
+    let (mut chat, _) = Box::pin(on_postgres(&server, "")).await;
+    check("unreachable", Some("d0"), async |sender: Sender| {
+        server.crash().unwrap();
+        chat.stalled(sender, async { server.restart().unwrap() }).await
     })
     .await;
 }
@@ -139,7 +184,7 @@ async fn exhausted_pool() {
     let port = chat.cluster.port(0);
     chat.cluster.register(0, "carol").await;
     let mut bob = Raw::online(port, "bob", None, Encoding::Json).await;
-    check("pool", Some("d0"), async || {
+    check("pool", Some("d0"), async |sender: Sender| {
         run(&mut administrator, "BEGIN; LOCK TABLE tim_account").await;
         let login = tokio::spawn(async move { Raw::attempt(port, &auth("carol", "secret")).await });
         eventually("a blocked connection", async || {
@@ -152,10 +197,22 @@ async fn exhausted_pool() {
             sleep(STALL).await;
             run(&mut administrator, "ROLLBACK").await;
         };
-        tokio::join!(bob.call(request("conversations")), release);
+        let call = async {
+            let response = bob.call(request("conversations"));
+            if sender == Sender::Waits {
+                response.await;
+            } else {
+                drop(timeout(SENDER_TIMEOUT, response).await);
+                bob.disconnect().await;
+            }
+        };
+        tokio::join!(call, release);
         drop(login.await.unwrap());
         let is_its = |span: &Span| u128::from(span.end_ns) >= since_ns;
         let root = chat.collector.span("tim.frame request", is_its).await;
+        if sender == Sender::Disconnects {
+            bob = Raw::online(port, "bob", None, Encoding::Json).await;
+        }
         Trace::below(&chat.collector, root)
     })
     .await;
@@ -166,23 +223,31 @@ async fn exhausted_pool() {
 async fn frozen_node() {
     let mut chat = Box::pin(Chat::start(TestCluster::prepare(2, &["d0"]).steady())).await;
     let mut bob = chat.cluster.login(1, "bob").await;
-    check("peer", None, async || {
-        // One of the two nodes is the home, and the other one waits for it.
+    let mut home = 0_usize;
+    check("peer", None, async |sender: Sender| {
+        // One of the two nodes is the home, and the other one waits for it. The sender that waits finds it.
         let mut longest = (Duration::ZERO, 0, 0);
-        for (frozen, sender, to) in [(1, &mut chat.alice, &chat.bob_id), (0, &mut bob, &chat.alice_id)] {
+        for (frozen, client, to) in [(1, &mut chat.alice, &chat.bob_id), (0, &mut bob, &chat.alice_id)] {
+            if sender == Sender::Disconnects && frozen != home {
+                continue;
+            }
             chat.cluster.pause(frozen);
             let since = Instant::now();
             let send = async {
-                let sent = sender.send_text(to, &format!("{since:?}")).await;
-                (since.elapsed(), sent.id.unwrap(), frozen)
+                let id = sender.send(client, to).await;
+                (since.elapsed(), id, frozen)
             };
             let resume = async {
                 sleep(STALL).await;
                 chat.cluster.resume(frozen);
             };
             longest = longest.max(tokio::join!(send, resume).0);
+            if sender == Sender::Disconnects {
+                *client = chat.cluster.login(1 - frozen, ["bob", "alice"][frozen]).await;
+            }
         }
         let (_, id, frozen) = longest;
+        home = frozen;
         let mut trace = Trace::of(&chat.collector, id).await;
         let is_other_peer = |span: &Span| {
             span.name == "tim.wait peer" && !span.has("tim.wait.place", &format!("chat-{frozen}"))
@@ -205,13 +270,16 @@ async fn with_hook() -> (Chat, Receiver) {
 async fn slow_hook() {
     let (mut chat, hook) = Box::pin(with_hook()).await;
     hook.takes(STALL);
-    check("send_hook", None, async || chat.stalled(async {}).await).await;
+    check("send_hook", None, async |sender: Sender| {
+        chat.stalled(sender, async {}).await
+    })
+    .await;
 }
 
 #[tokio::test]
 #[ignore = "starts processes"]
 async fn cutover() {
-    check("cutover", None, async || {
+    check("cutover", None, async |sender: Sender| {
         let mut cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
         cluster.extra += "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n";
         let paused = cluster.directory.path().join("paused");
@@ -223,7 +291,7 @@ async fn cutover() {
         eventually("the write pause", async || paused.exists()).await;
         let log = chat.cluster.log(0);
         assert!(log.contains("from database d0 to d1 is pausing writes"), "{log}");
-        chat.stalled(async { std::fs::remove_file(&paused).unwrap() })
+        chat.stalled(sender, async { std::fs::remove_file(&paused).unwrap() })
             .await
     })
     .await;

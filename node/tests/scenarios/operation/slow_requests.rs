@@ -286,7 +286,19 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
                 .iter()
                 .all(|span| span.begin_ns >= root.begin_ns && span.end_ns <= root.end_ns)
         );
+
+        // The home's waits also reach the record of a sender that has disconnected.
+        let lock = WriteLock::take(&file).await;
+        let id = 9_000 + i64::try_from(node).unwrap();
+        sender.say_with_id(to, "abandoned", Some(id)).await;
+        tokio::time::sleep(STALL).await;
         sender.close().await;
+        tokio::time::sleep(STALL / 10).await;
+        lock.release().await;
+        let line = line_of_message(&cluster, node, "a request was slow", id).await;
+        assert_eq!(line["waited_at"], "d0", "{line:?}");
+        let cause = format!("tim.wait {}", line["waited_for"]);
+        assert!(is_in_database(&cause), "{line:?}");
     }
 }
 
