@@ -227,8 +227,7 @@ Apply the same output at every site. It contains the key that decrypts the datab
     /// Create a manifest's Secrets, and save its keys outside Kubernetes
     #[command(before_help = "\
 Examples
-  kubectl tim prepare chat.yaml --keys chat-keys \\
-    --s3-access-key-id-file id --s3-secret-access-key-file secret
+  kubectl tim prepare chat.yaml --keys keys --s3-access-key-id-file id --s3-secret-access-key-file secret
 Run it before kubectl apply, and again before a restore. It never replaces a storage key or a recovery key.")]
     Prepare(PrepareArguments),
     /// Print a TimCluster with its short forms expanded

@@ -14,6 +14,7 @@ mod demo;
 mod federation;
 mod frame;
 mod kubernetes;
+mod prepare;
 mod presence;
 mod proxy;
 mod public_host;
