@@ -18,6 +18,8 @@ pub const OPERATOR_RELEASE: &str = "tim";
 pub const OPERATOR: &str = "tim-operator";
 /// The API group of the tests' database templates. The operator may manage its `servers`.
 pub const TEMPLATE_GROUP: &str = "test.timcluster.io";
+/// The issuer that the chart names. A scenario that needs it plays cert-manager.
+pub const ISSUER: &str = "test";
 /// Timeout of API requests.
 const API_TIMEOUT: Duration = Duration::from_secs(30);
 /// The namespace label that enforces the "restricted" Pod Security Standard.
@@ -95,6 +97,8 @@ impl TestCluster {
         let resources = serde_json::json!([{"group": TEMPLATE_GROUP, "resource": "servers", "delete": true}]);
         let resources = format!("managedDatabases.resources={resources}");
         arguments.extend(["--set-json", &resources]);
+        let issuer = format!("issuer.name={ISSUER}");
+        arguments.extend(["--set", &issuer]);
         helm(&arguments).await?;
         let deployment = format!("deployment/{OPERATOR}");
         kubectl(&["--namespace", namespace, "rollout", "status", &deployment]).await?;

@@ -14,6 +14,7 @@ use tim_test_support::database::Seaweed;
 /// The test cluster's host, as pods see it. It exists only in that cluster's network namespace.
 pub(super) const HOST: &str = "198.18.0.1";
 const PAGES: &str = concat!(
+    include_str!("../../../../docs/how-to/production.md"),
     include_str!("../../../../docs/how-to/refill.md"),
     include_str!("../../../../docs/how-to/restore.md"),
     include_str!("../../../../docs/how-to/restore-drill.md")

@@ -9,6 +9,7 @@ mod flux;
 mod guides;
 pub(crate) mod layout;
 mod operator;
+mod production;
 mod reinstallation;
 mod replacement;
 mod restore_drill;
