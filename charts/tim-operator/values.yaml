@@ -32,9 +32,12 @@ managedDatabases:
   # -- PostgreSQL image of new managed databases that have no template. It must behave like the default,
   # docker.io/library/postgres:17-alpine, and run as user 70.
   image: ""
-  # -- Resources that `spec.managedDatabases.template` may create, such as
+  # -- Classes for `spec.managedDatabases.class`, by name. They are merged into those in files/classes: `cloudnative-pg`
+  # and `cloudnative-pg-archive`. The operator gets permissions for every class, unless it has `enabled: false`.
+  classes: {}
+  # -- Resources that a TimCluster's own `template` and `companions` may create, such as
   # `[{group: postgresql.cnpg.io, resource: clusters}]`. Anyone who can edit a TimCluster can then create them.
-  # Add `delete: true` to an entry for `whenRetired: Delete`.
+  # Add `delete: true` to an entry for `whenRetired: Delete`, and for a companion.
   resources: []
 
 # -- Number of operator replicas. One is elected leader and the others are standbys.
@@ -68,7 +71,8 @@ log:
   filter: info
 
 telemetry:
-  # -- OTLP endpoint for traces, metrics and logs, such as http://host:4317.
+  # -- OTLP endpoint for traces, metrics and logs, such as http://collector.monitoring:4317. Nodes use it too, unless
+  # their TimCluster names another.
   otlpEndpoint: ""
 
 # -- Additional environment variables of the operator container, as a list of EnvVar objects.
@@ -86,20 +90,20 @@ podDisruptionBudget:
   enabled: true
 
 serviceMonitor:
-  # -- Create a ServiceMonitor that scrapes the operator. Requires the Prometheus Operator CRDs.
-  enabled: false
+  # -- Create a ServiceMonitor that scrapes the operator. With `auto`, only if its CRD exists.
+  enabled: auto
   labels: {}
 
 podMonitor:
-  # -- Create a PodMonitor that scrapes the nodes in the watched namespaces. Requires the Prometheus Operator CRDs.
-  enabled: false
+  # -- Create a PodMonitor that scrapes the nodes in the watched namespaces. With `auto`, only if its CRD exists.
+  enabled: auto
   labels: {}
   # -- The endpoint's tlsConfig. If set, all nodes are scraped over HTTPS.
   tlsConfig: {}
 
 prometheusRule:
-  # -- Create a PrometheusRule from files/monitoring/alerts.yaml. Requires the Prometheus Operator CRDs.
-  enabled: false
+  # -- Create a PrometheusRule from files/monitoring/alerts.yaml. With `auto`, only if its CRD exists.
+  enabled: auto
   labels: {}
   # -- Labels added to every alert.
   alertLabels: {}

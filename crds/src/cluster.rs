@@ -30,7 +30,7 @@ pub use databases::{
 };
 pub use federation::{Advertise, BootstrapPeer, Federation, FederationStatus, Partner};
 pub use managed::{
-    DatabaseState, DatabaseTemplate, DsnSecret, ManagedDatabaseStatus, ManagedDatabases, ObjectKind,
+    CaSecret, DatabaseState, DatabaseTemplate, DsnSecret, ManagedDatabaseStatus, ManagedDatabases, ObjectKind,
 };
 pub use metadata::{CommonMetadata, PullSecret, StorageKeySecret};
 pub use network::{
@@ -126,7 +126,7 @@ pub const REPLICAS_MAX: i32 = 1000;
     validation = Rule::new("(has(self.managedDatabases) ? self.managedDatabases.count > 0 : !(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced')) || has(self.databases) && self.databases.exists(d, (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))").message(
         "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare"
     ),
-    validation = Rule::new("has(self.managedDatabases) && has(self.managedDatabases.capacity) || !has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))").message(
+    validation = Rule::new("has(self.managedDatabases) && (has(self.managedDatabases.capacity) || has(self.managedDatabases.size)) || !has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))").message(
         "TIM-C102 databases: a spare never comes into use unless another database has a capacity"
     ),
     validation = Rule::new("!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode) || self.partitioning.mode == 'Balanced') && (!has(self.partitioning.layout) || size(self.partitioning.layout) == 0)").message(

@@ -29,6 +29,10 @@ pub const LABEL_DATABASE: &str = "timcluster.io/database";
 /// Label on a managed database that holds no data of the cluster; always `true`.
 pub const LABEL_RETIRED: &str = "timcluster.io/retired";
 
+/// On a managed database: the value of `$(TIM_DATABASE_ID)` in its template.
+pub const ANNOTATION_DATABASE_ID: &str = "timcluster.io/database-id";
+/// On a managed database: the kinds of its companions.
+pub const ANNOTATION_COMPANIONS: &str = "timcluster.io/companions";
 /// On a managed database: when the operator last changed it.
 pub const ANNOTATION_UPDATED: &str = "timcluster.io/updated";
 /// On owned objects: hash of the desired object, so that an unchanged one is not written again.

@@ -39,6 +39,14 @@ pub(crate) fn object_template(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Returns the schema of the companions of a database's template.
+pub(crate) fn companions(generator: &mut SchemaGenerator) -> Schema {
+    let mut item = object_template(generator).to_value();
+    item["properties"]["apiVersion"]["description"] = "API group and version.".into();
+    item["properties"]["kind"]["description"] = "Kind.".into();
+    json_schema!({"type": "array", "maxItems": 8, "items": item})
+}
+
 /// The form of a label or annotation key, for a CEL `matches`.
 const KEY: &str = "^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$";
 

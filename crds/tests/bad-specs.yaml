@@ -365,6 +365,18 @@
 - name: growth without a capacity
   message: "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added"
   spec: {managedDatabases: {count: 1, maxCount: 2}}
+- name: database class without a size
+  message: "TIM-C102 managedDatabases.class and size go together, and exclude template"
+  spec: {managedDatabases: {class: cloudnative-pg}}
+- name: database class with a template
+  message: "TIM-C102 managedDatabases.class and size go together, and exclude template"
+  spec: {managedDatabases: {class: cloudnative-pg, size: 50Gi, template: {apiVersion: example.com/v1, kind: Server}}}
+- name: companions without a template
+  message: "TIM-C102 managedDatabases.companions has no effect without template"
+  spec: {managedDatabases: {companions: [{apiVersion: example.com/v1, kind: Schedule}]}}
+- name: CA Secret without a template
+  message: "TIM-C102 managedDatabases.caSecret has no effect without template"
+  spec: {managedDatabases: {caSecret: {suffix: -ca, key: ca.crt}}}
 - name: DSN Secret without a template
   message: "TIM-C102 managedDatabases.dsnSecret has no effect without template"
   spec: {managedDatabases: {count: 1, dsnSecret: {suffix: -app}}}

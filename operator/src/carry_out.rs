@@ -1,6 +1,7 @@
 //! Executes a plan. Each action is one idempotent request.
 
 mod backups;
+mod companions;
 mod databases;
 mod metadata;
 mod nodes;

@@ -147,7 +147,7 @@ fn deletion_cause(reason: DeleteReason) -> &'static str {
 
 fn database(action: &managed::Action) -> Description {
     use managed::Action::{
-        Create, Delete, GrowVolume, Label, ReplaceClaim, ReplaceWorkload, Update, WriteLedger,
+        Create, Delete, GrowVolume, Label, ReplaceClaim, ReplaceWorkload, Update, UpdateCompanions, WriteLedger,
     };
     let (reason, sentence) = match action {
         WriteLedger(_) => (
@@ -170,6 +170,10 @@ fn database(action: &managed::Action) -> Description {
         GrowVolume(name) => (
             "UpdateDatabase",
             format!("expanding the volume of database {name}"),
+        ),
+        UpdateCompanions(name) => (
+            "UpdateCompanions",
+            format!("updating the companions of database {name}"),
         ),
         Label { name, is_retired } => {
             let state = if *is_retired { "retired" } else { "in use again" };

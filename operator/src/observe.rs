@@ -2,6 +2,7 @@
 
 mod cache;
 mod claims;
+mod companions;
 mod databases;
 mod origins;
 mod packed;

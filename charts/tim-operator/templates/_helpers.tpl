@@ -33,10 +33,14 @@ helm.sh/chart: {{ include "tim-operator.labelValue" (printf "%s-%s" .Chart.Name 
 {{- if .Values.watchNamespaces }}{{ join "," .Values.watchNamespaces }}{{ else if eq .Values.rbac.scope "namespaced" }}{{ .Release.Namespace }}{{ end }}
 {{- end }}
 
-{{- /* Fails, naming .value, if the Prometheus Operator's CRDs are missing. */ -}}
-{{- define "tim-operator.requirePrometheusOperator" -}}
-{{- if not (.root.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") -}}
-{{- fail (printf "%s needs the CRDs of the Prometheus Operator (monitoring.coreos.com/v1), which this Kubernetes cluster does not have" .value) -}}
+{{- /* "true" if the Prometheus Operator's object of the values' .section is wanted. `auto` follows its CRDs. A section
+       is absent after `helm upgrade --reuse-values` from a release without it. */ -}}
+{{- define "tim-operator.monitors" -}}
+{{- $enabled := get .root.Values .section | default dict | dig "enabled" false | toString -}}
+{{- if .root.Capabilities.APIVersions.Has "monitoring.coreos.com/v1" -}}
+  {{- if ne $enabled "false" }}true{{ end -}}
+{{- else if eq $enabled "true" -}}
+  {{- fail (printf "%s.enabled needs the CRDs of the Prometheus Operator (monitoring.coreos.com/v1), which this Kubernetes cluster does not have" .section) -}}
 {{- end -}}
 {{- end }}
 

@@ -4,7 +4,7 @@
 values: [global, enabled, image, nodeImage, issuer, managedDatabases, replicas, crds, rbac, watchNamespaces, serviceAccount, concurrency, log, telemetry, extraEnv, platformAssignsIds, resources, podDisruptionBudget, serviceMonitor, podMonitor, prometheusRule, grafanaDashboard, podLabels, podAnnotations, nodeSelector, tolerations, affinity, priorityClassName, overlay]
 image: [registry, repository, tag, digest, pullPolicy, pullSecrets]
 issuer: [name, kind]
-managedDatabases: [image, resources]
+managedDatabases: [image, classes, resources]
 crds: [install]
 rbac: [create, scope, aggregate]
 serviceAccount: [create, name, annotations]

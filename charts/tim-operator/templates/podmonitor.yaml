@@ -1,6 +1,4 @@
-{{- /* The parentheses allow `helm upgrade --reuse-values` from a release without this section. */ -}}
-{{- if (.Values.podMonitor).enabled }}
-{{- include "tim-operator.requirePrometheusOperator" (dict "root" . "value" "podMonitor.enabled") }}
+{{- if include "tim-operator.monitors" (dict "root" . "section" "podMonitor") }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

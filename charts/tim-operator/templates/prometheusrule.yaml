@@ -11,8 +11,7 @@
 {{- $_ := mergeOverwrite .rule.labels (.override.labels | default dict) -}}
 {{- end }}
 
-{{- if (.Values.prometheusRule).enabled }}
-{{- include "tim-operator.requirePrometheusOperator" (dict "root" . "value" "prometheusRule.enabled") }}
+{{- if include "tim-operator.monitors" (dict "root" . "section" "prometheusRule") }}
 {{- $values := .Values.prometheusRule }}
 {{- $overrides := $values.alerts | default dict }}
 

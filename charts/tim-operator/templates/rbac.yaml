@@ -8,6 +8,12 @@
 {{- $verbs := concat (list "get" "list" "create" "patch") (ternary (list "delete") list (.delete | default false)) }}
 {{- $clusters = append $clusters (dict "apiGroups" (list .group) "resources" (list .resource) "verbs" $verbs) }}
 {{- end }}
+{{- range include "tim-operator.classes" . | fromJson }}
+{{- range .resources }}
+{{- $rule := dict "apiGroups" (list .group) "resources" (list .resource) "verbs" (list "get" "list" "create" "patch" "delete") }}
+{{- if not (has $rule $clusters) }}{{ $clusters = append $clusters $rule }}{{ end }}
+{{- end }}
+{{- end }}
 {{- $name := include "tim-operator.name" . }}
 {{- $subject := dict "kind" "ServiceAccount" "name" (include "tim-operator.serviceAccount" .) "namespace" .Release.Namespace }}
 {{- if eq .Values.rbac.scope "cluster" }}

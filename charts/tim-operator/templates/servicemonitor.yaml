@@ -1,5 +1,4 @@
-{{- if .Values.serviceMonitor.enabled }}
-{{- include "tim-operator.requirePrometheusOperator" (dict "root" . "value" "serviceMonitor.enabled") }}
+{{- if include "tim-operator.monitors" (dict "root" . "section" "serviceMonitor") }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

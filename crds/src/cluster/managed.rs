@@ -11,24 +11,42 @@ use crate::Time;
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("!has(self.podOverlay) || !has(self.template)").message(
+    validation = Rule::new("!has(self.podOverlay) || !has(self.template) && !has(self.class)").message(
         "TIM-C102 managedDatabases.podOverlay has no effect with template"
     ),
-    validation = Rule::new("!has(self.readyCondition) || has(self.template)").message(
+    validation = Rule::new("!has(self.readyCondition) || has(self.template) || has(self.class)").message(
         "TIM-C102 managedDatabases.readyCondition has no effect without template"
     ),
     validation = Rule::new("!has(self.maxCount) || self.maxCount >= self.count").message(
         "TIM-C102 managedDatabases.maxCount must be at least count"
     ),
-    validation = Rule::new("!has(self.maxCount) || has(self.capacity)").message(
+    validation = Rule::new("!has(self.maxCount) || has(self.capacity) || has(self.size)").message(
         "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added"
     ),
-    validation = Rule::new("!has(self.dsnSecret) || has(self.template)").message(
+    validation = Rule::new("has(self.class) == has(self.size) && !(has(self.class) && has(self.template))").message(
+        "TIM-C102 managedDatabases.class and size go together, and exclude template"
+    ),
+    validation = Rule::new("!has(self.companions) || has(self.template)").message(
+        "TIM-C102 managedDatabases.companions has no effect without template"
+    ),
+    validation = Rule::new("!has(self.caSecret) || has(self.template) || has(self.class)").message(
+        "TIM-C102 managedDatabases.caSecret has no effect without template"
+    ),
+    validation = Rule::new("!has(self.dsnSecret) || has(self.template) || has(self.class)").message(
         "TIM-C102 managedDatabases.dsnSecret has no effect without template"
     )
 )]
 pub struct ManagedDatabases {
+    /// A template of the operator's chart, such as cloudnative-pg.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63), regex(pattern = r"^[a-z0-9][-a-z0-9]*$"))]
+    pub class: Option<String>,
+    /// The volume of each database of the class, such as 50Gi. `capacity` defaults to 70 % of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), regex(pattern = r"^[1-9][0-9]{0,4}(Mi|Gi|Ti)$"))]
+    pub size: Option<String>,
     /// Number of databases. Lowering it empties and retires the newest ones.
+    #[serde(default = "one")]
     #[schemars(range(min = 0, max = super::DATABASES_MAX))]
     pub count: u32,
     /// Adds databases up to this number as the others near their `capacity`.
@@ -57,12 +75,23 @@ pub struct ManagedDatabases {
     #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
     #[schemars(schema_with = "crate::schema::open_object")]
     pub pod_overlay: serde_json::Map<String, serde_json::Value>,
+    /// The Secret with the CA by which nodes verify each database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_secret: Option<CaSecret>,
+    /// Further objects for each database. `$(TIM_DATABASE)` stands for the name of its object.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "crate::schema::companions")]
+    pub companions: Vec<DatabaseTemplate>,
     /// The object to create for each database, such as a CloudNativePG Cluster. The chart value
     /// `managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for
     /// evaluation only. `tim up` always uses SQLite files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "crate::schema::object_template")]
     pub template: Option<DatabaseTemplate>,
+}
+
+fn one() -> u32 {
+    1
 }
 
 fn retain() -> RetainPolicy {
@@ -79,6 +108,18 @@ pub struct DsnSecret {
     pub suffix: String,
     /// Key in the Secret.
     #[serde(default = "super::databases::dsn")]
+    #[schemars(length(min = 1, max = 253))]
+    pub key: String,
+}
+
+/// The Secret with a managed database's CA.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct CaSecret {
+    /// Follows the object's name.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(max = 63), regex(pattern = r"^([-.a-z0-9]*[a-z0-9])?$"))]
+    pub suffix: String,
+    /// Key in the Secret.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
 }

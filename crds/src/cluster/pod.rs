@@ -199,8 +199,8 @@ impl Default for Disruption {
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Telemetry {
-    /// OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without
-    /// them, export is disabled.
+    /// OTLP endpoint, such as `http://collector:4317`. Defaults to the pod's OTEL_* variables, or else the
+    /// chart's endpoint, which "" turns off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^(https?://.+)?$"))]
     pub otlp_endpoint: Option<String>,

@@ -12,6 +12,8 @@ use super::audit::Right;
 pub struct Rules {
     /// On the objects of clusters, in the watched namespaces.
     pub clusters: Vec<Rule>,
+    /// On cert-manager's Certificates, if the chart has an issuer.
+    pub certificates: Vec<Rule>,
     /// On Kubernetes nodes, if the operator has a ClusterRole.
     pub zones: Vec<Rule>,
     /// In the operator's own namespace.

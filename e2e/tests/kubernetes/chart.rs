@@ -8,6 +8,7 @@ use tim_e2e::kubernetes::command::{expect, helm, kubectl, run};
 use tim_e2e::kubernetes::progress::NO_TIMEOUT;
 use tim_e2e::kubernetes::test_cluster::{OPERATOR, OPERATOR_NAMESPACE, OPERATOR_RELEASE};
 use tim_e2e::kubernetes::{TestCluster, repository_root};
+use tim_plan::platform::{self, Platform};
 
 const CHART: &str = "charts/tim-operator";
 
@@ -204,6 +205,63 @@ async fn rendered(kind: &str, values: Value) -> anyhow::Result<Vec<Value>> {
 async fn operator_pod(values: Value) -> anyhow::Result<Value> {
     let deployments = rendered("Deployment", values).await?;
     Ok(deployments.first().context("no Deployment")?["spec"]["template"]["spec"].clone())
+}
+
+#[tokio::test]
+async fn classes_and_the_issuer_reach_the_operator_with_their_permissions() -> anyhow::Result<()> {
+    let larger = json!({"extends": "cloudnative-pg", "template": {"spec": {"instances": 5}}});
+    let changed = json!({"large": larger, "cloudnative-pg-archive": {"enabled": false}});
+    for (values, classes, resources) in [
+        (
+            json!({}),
+            json!({"cloudnative-pg": 3, "cloudnative-pg-archive": 3}),
+            vec!["clusters", "scheduledbackups"],
+        ),
+        (
+            json!({"issuer": {"name": "public"}, "managedDatabases": {"classes": changed}}),
+            json!({"cloudnative-pg": 3, "large": 5}),
+            vec!["certificates", "clusters"],
+        ),
+        (
+            json!({"managedDatabases": {"classes": {"cloudnative-pg": {"enabled": false}}}}),
+            json!({}),
+            vec![],
+        ),
+    ] {
+        let pod = operator_pod(values.clone()).await?;
+        let mut variables = pod["containers"][0]["env"].as_array().into_iter().flatten();
+        let variable = variables.find(|variable| variable["name"] == platform::VARIABLE);
+        let text = variable.and_then(|variable| variable["value"].as_str());
+        let offered = Platform::parse(text.context("no platform")?)?;
+        let instances: Value = offered
+            .database_classes
+            .into_iter()
+            .map(|(name, class)| (name, class.template.fields["spec"]["instances"].clone()))
+            .collect();
+        anyhow::ensure!(instances == classes, "{values}: {instances}");
+        anyhow::ensure!(offered.issuer.is_some() == values["issuer"].is_object());
+
+        let roles = json!(rendered("ClusterRole", values.clone()).await?).to_string();
+        let mut granted = vec!["certificates", "clusters", "scheduledbackups"];
+        granted.retain(|resource| roles.contains(&format!("\"{resource}\"")));
+        anyhow::ensure!(granted == resources, "{values}: {granted:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn unusable_class_is_refused() -> anyhow::Result<()> {
+    for (value, said) in [
+        ("own.extends=cnpg", "classes.own.extends: cnpg is not a class"),
+        ("own.extends=own", "extends itself"),
+        ("own.enabled=true", "classes.own needs resources, and a template"),
+        ("cloudnative-pg.templates.kind=A", "'templates' not allowed"),
+        ("cloudnative-pg.template.spec.a=$(TIM_SIZES)", "$(TIM_SIZES) is not a placeholder"),
+    ] {
+        let refused = refusal(&format!("managedDatabases.classes.{value}")).await?;
+        anyhow::ensure!(refused.contains(said), "{value}: {refused}");
+    }
+    Ok(())
 }
 
 #[tokio::test]

@@ -59,7 +59,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 52] = [
+const NEED_NONE: [(&str, &str, &str); 53] = [
     (
         "node/service/src/accounts/sign_on/failure.rs",
         "StatusCode::",
@@ -259,6 +259,11 @@ const NEED_NONE: [(&str, &str, &str); 52] = [
         CONDITIONS,
         "balance.message",
         "the message has the code of a fault",
+    ),
+    (
+        "operator/plan/src/cluster/status/production.rs",
+        r#""Incomplete""#,
+        "advice for a cluster that works; a code would make it a warning",
     ),
     (CONDITIONS, r#""Same""#, "good news"),
     (CONDITIONS, r#""Idle""#, "good news"),

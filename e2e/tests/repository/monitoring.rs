@@ -227,6 +227,23 @@ async fn invalid_monitoring_values_are_rejected() {
     }
 }
 
+#[tokio::test]
+#[ignore = "needs Helm: e2e/test-all.sh processes"]
+async fn monitors_and_rules_follow_their_crds() {
+    let off = json!({"enabled": false});
+    let all_off = json!({"serviceMonitor": off, "podMonitor": off, "prometheusRule": off});
+    for (values, arguments, expected) in [
+        (json!({}), vec![WITH_CRDS], 3),
+        (json!({}), vec![], 0),
+        (all_off, vec![WITH_CRDS], 0),
+    ] {
+        let output = template(&values, &arguments).await;
+        assert!(output.success, "{}", output.stderr);
+        let objects = output.stdout.matches("\napiVersion: monitoring.coreos.com/v1\n");
+        assert_eq!(objects.count(), expected, "{values} {arguments:?}");
+    }
+}
+
 /// `helm upgrade --reuse-values` omits the defaults of sections that the installed chart did not have.
 #[tokio::test]
 #[ignore = "needs Helm: e2e/test-all.sh processes"]

@@ -9,6 +9,8 @@ use tim_catalogue::{Report, configuration::UNREADABLE_FILE};
 use tim_crds::TimCluster;
 use tim_plan::managed::{self, Action, Found, Inventory};
 use tim_plan::observed::Dsn;
+use tim_plan::platform::Platform;
+use tim_plan::short_forms::class;
 
 fn ledger_file(directory: &ClusterDirectory) -> PathBuf {
     directory.data().join("managed-databases.json")
@@ -27,6 +29,7 @@ pub fn read(
     cluster: &TimCluster,
 ) -> Result<(TimCluster, Inventory), FileError> {
     let mut cluster = cluster.clone();
+    class::expand(&mut cluster, &Platform::default());
     let mut inventory = Inventory::default();
     let Some(spec) = &mut cluster.spec.managed_databases else {
         return Ok((cluster, inventory));
@@ -146,6 +149,7 @@ pub(crate) fn carry_out(directory: &ClusterDirectory, action: &Action) -> Result
         // A file has no template and no volume.
         Action::Create(_)
         | Action::Update(_)
+| Action::UpdateCompanions(_)
         | Action::ReplaceWorkload(_)
         | Action::ReplaceClaim(_)
         | Action::GrowVolume(_) => Ok(()),

@@ -7,7 +7,10 @@
 //! A driver reads an [`Inventory`] and plans with [`Inventory::merge`]. The rest of the planner then sees
 //! ordinary entries of `spec.databases` in Balanced mode. The decisions are in `cluster::managed`.
 
+pub mod authority;
+pub mod companions;
 pub mod objects;
+pub mod placeholders;
 mod readiness;
 pub mod recreation;
 mod replacement;
@@ -80,6 +83,10 @@ pub struct Inventory {
     pub unusable_kinds: BTreeMap<ObjectKind, Report>,
     /// The DSN of each database in the ledger, by name.
     pub dsns: BTreeMap<String, Dsn>,
+    /// The databases whose [`companions`] differ from the spec, although their own object does not.
+    pub outdated_companions: BTreeSet<String>,
+    /// What is wrong with companions and CAs.
+    pub faults: Vec<Report>,
 }
 
 /// The object of a database, or its file.
@@ -146,6 +153,8 @@ pub enum Action {
     ReplaceClaim(String),
     /// Request the spec's size for the volume of an evaluation database.
     GrowVolume(String),
+    /// Write and delete its [`companions`].
+    UpdateCompanions(String),
     /// Add or remove the label of a retired database.
     Label { name: String, is_retired: bool },
     /// Delete the observed object, and with it the data.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use tim_crds::cluster::{DatabaseTemplate, DsnSecret};
+use tim_crds::cluster::{CaSecret, DatabaseTemplate, DsnSecret};
 
 /// The variable of the operator's container in which the chart passes the [`Platform`], as JSON.
 pub const VARIABLE: &str = "TIM_OPERATOR_PLATFORM";
@@ -37,7 +37,7 @@ pub struct DatabaseClass {
     #[serde(default)]
     pub companions: Vec<DatabaseTemplate>,
     pub dsn_secret: Option<DsnSecret>,
-    pub ca_secret: Option<DsnSecret>,
+    pub ca_secret: Option<CaSecret>,
     pub ready_condition: Option<String>,
 }
 

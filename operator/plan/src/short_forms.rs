@@ -3,8 +3,10 @@
 //! Every reader of a stored TimCluster calls [`expand`] first, so no other code interprets a short form. The
 //! result is never written back, and expanding it again changes nothing.
 
+pub mod class;
 mod host;
 mod object_storage;
+mod telemetry;
 
 use serde_json::{Map, Value, json};
 use tim_crds::{TimCluster, TimClusterSpec};
@@ -15,10 +17,12 @@ pub use object_storage::{ID_KEY, id_to_record, object_storage_id, with_recorded_
 
 /// Returns the cluster with its short forms expanded. A reader without the operator's platform passes the
 /// default, and lacks only the fields that come from the chart.
-pub fn expand(cluster: &TimCluster, _platform: &Platform) -> TimCluster {
+pub fn expand(cluster: &TimCluster, platform: &Platform) -> TimCluster {
     let mut expanded = cluster.clone();
     host::expand(&mut expanded);
     object_storage::expand(&mut expanded);
+    class::expand(&mut expanded, platform);
+    telemetry::expand(&mut expanded, platform);
     expanded
 }
 

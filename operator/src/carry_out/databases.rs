@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::fmt::Debug;
 use tim_crds::{TimCluster, labels};
 use tim_plan::action::ObjectId;
-use tim_plan::managed::{self, Action, Ledger, objects};
+use tim_plan::managed::{self, Action, Ledger, objects, placeholders};
 use tim_plan::trust;
 
 pub(super) async fn action(
@@ -27,6 +27,7 @@ pub(super) async fn action(
     let read = &seen.snapshot.managed;
     let name = match action {
         Action::WriteLedger(ledger) => return write_ledger(context, cluster, read, ledger).await,
+        Action::UpdateCompanions(name) => return super::companions::update(context, cluster, read, name).await,
         Action::Create(name)
         | Action::Update(name)
         | Action::ReplaceWorkload(name)
@@ -105,7 +106,13 @@ impl Database<'_> {
         let namespace = self.cluster.namespace().unwrap_or_default();
         let api = Api::<DynamicObject>::namespaced_with(self.context.client.clone(), &namespace, resource);
         let uid = self.read.uids.get(&(kind.clone(), self.name.to_owned()));
-        let wanted = objects::from_template(self.cluster, self.name);
+        let mut wanted = objects::from_template(self.cluster, self.name);
+        if let Some(wanted) = &mut wanted {
+            match self.read.companions.owners.get(self.name) {
+                Some(live) => placeholders::identify(wanted, placeholders::database_id(live)),
+                None => placeholders::identify(wanted, &format!("{:016x}", rand::random::<u64>())),
+            }
+        }
         match (action, uid, wanted) {
             (Action::Create(_), None, Some(wanted)) => self.apply(&api, wanted, None).await,
             (Action::Update(_), Some(uid), Some(wanted)) => self.apply(&api, wanted, Some(uid)).await,
@@ -199,7 +206,7 @@ impl Database<'_> {
                     None => Ok(()),
                 }
             }
-            Action::WriteLedger(_) => Ok(()),
+            Action::WriteLedger(_) | Action::UpdateCompanions(_) => Ok(()),
         }
     }
 

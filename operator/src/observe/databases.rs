@@ -3,6 +3,7 @@
 mod servers;
 
 use super::claims;
+use super::companions::Companions;
 use super::references::{data, secret};
 use crate::context::Context;
 use crate::failure::Failure;
@@ -20,6 +21,7 @@ use tim_crds::cluster::{DatabaseState, ObjectKind};
 use tim_crds::{TimCluster, labels};
 use tim_plan::managed::{self, Found, Inventory, Readiness, Server, objects};
 use tim_plan::names;
+use tim_plan::short_forms::class;
 
 /// The managed databases of a cluster, with what is needed to change them.
 #[derive(Clone, Default)]
@@ -29,6 +31,7 @@ pub(crate) struct ManagedDatabases {
     pub(crate) resources: BTreeMap<ObjectKind, ApiResource>,
     /// The UIDs of the objects from templates, by their kind and database.
     pub(crate) uids: BTreeMap<(ObjectKind, String), String>,
+    pub(crate) companions: Companions,
     /// The parts of the evaluation databases, by database.
     pub(crate) evaluation: BTreeMap<String, Parts>,
     /// The passwords of the evaluation databases whose Secret is gone, from the nodes' copy of the DSN.
@@ -60,6 +63,9 @@ impl ManagedDatabases {
                 Err(report) => read.inventory.problem = Some(report),
             }
         }
+        if let Err(report) = class::check(cluster, &context.platform) {
+            read.inventory.problem = Some(report);
+        }
         for kind in read.inventory.kinds(cluster) {
             // The rest of the cluster is still managed while another operator's API is absent or down.
             if let Err(report) = read.read_kind(context, cluster, &kind).await {
@@ -84,6 +90,8 @@ impl ManagedDatabases {
             let dsn = objects::dsn(found.map(data).as_ref(), &reference.key);
             read.inventory.dsns.insert(database.name, dsn);
         }
+        read.read_authorities(context, cluster).await?;
+        read.read_companions(context, cluster).await;
         Ok(read)
     }
 
@@ -157,7 +165,7 @@ impl ManagedDatabases {
         cluster: &TimCluster,
         kind: &ObjectKind,
     ) -> Result<(), Report> {
-        let resource = discover(context, kind).await?;
+        let resource = discover(context, cluster, kind).await?;
         let namespace = cluster.namespace().unwrap_or_default();
         let api = Api::<DynamicObject>::namespaced_with(context.client.clone(), &namespace, &resource);
         let is_current = managed::is_same_kind(Some(kind), managed::template_kind(cluster));
@@ -170,6 +178,9 @@ impl ManagedDatabases {
             let generation = object.metadata.generation;
             found.readiness = Readiness::of(&object.data["status"], named, generation, found.updated);
             self.inventory.objects.push(found);
+            if is_current {
+                self.companions.owners.insert(database.clone(), object.metadata.clone());
+            }
             self.uids
                 .insert((kind.clone(), database), object.uid().unwrap_or_default());
         }
@@ -312,7 +323,7 @@ fn with_cluster_id(cluster: &TimCluster) -> ListParams {
     ListParams::default().labels(&format!("{}={id}", labels::LABEL_CLUSTER_ID))
 }
 
-fn unusable(kind: &ObjectKind, reason: &str) -> Report {
+pub(super) fn unusable(kind: &ObjectKind, reason: &str) -> Report {
     let observed = format!(
         "managedDatabases.template: {} of {}: {reason}",
         kind.kind, kind.api_version
@@ -321,7 +332,7 @@ fn unusable(kind: &ObjectKind, reason: &str) -> Report {
 }
 
 /// Returns the API resource of a kind, if it is installed, namespaced and allowed.
-async fn discover(context: &Context, kind: &ObjectKind) -> Result<ApiResource, Report> {
+pub(super) async fn discover(context: &Context, cluster: &TimCluster, kind: &ObjectKind) -> Result<ApiResource, Report> {
     let (group, version) = kind
         .api_version
         .split_once('/')
@@ -343,7 +354,8 @@ async fn discover(context: &Context, kind: &ObjectKind) -> Result<ApiResource, R
         return Err(unusable(kind, "it is not namespaced"));
     }
     let plural = &resource.plural;
-    if !context.database_resources.contains(&format!("{plural}.{group}")) {
+    let is_listed = context.database_resources.contains(&format!("{plural}.{group}"));
+    if !is_listed && !class::grants(cluster, &context.platform, kind) {
         let reason = format!(
             "add {{group: {group}, resource: {plural}}} to the chart value managedDatabases.resources"
         );

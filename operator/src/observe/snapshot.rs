@@ -104,6 +104,7 @@ impl Snapshot {
             has_name_conflict: false,
         };
         snapshot.databases.has_held_data = snapshot.secrets.has_held_data == Some(true);
+        snapshot.managed.add_authorities(&mut snapshot.databases);
         let set = snapshot.stateful_set.as_ref();
         if let Some(previous) = set.and_then(|set| tim_plan::provided_key::previous_location(cluster, set)) {
             snapshot.secrets.check_move(context, cluster, &previous).await?;

@@ -38,6 +38,7 @@ pub fn lines(status: &StatusDocument, detail: Detail, now: Timestamp) -> Vec<Str
     if let Some(rewind) = &status.rewind {
         lines.extend(super::rewind::lines(rewind, detail.verbose, now));
     }
+    lines.extend(production(status));
     lines.extend(status.exposure.iter().flat_map(super::advice::lines));
     lines.extend(super::capacity::lines(&status.capacity));
     lines.extend(super::history::lines(&status.packed_history));
@@ -355,6 +356,18 @@ fn rollout(status: &StatusDocument) -> Vec<String> {
                 .find(|condition| condition.reason == cause.reason)
         })
         .flat_map(|condition| wrap(&format!("Rollout: {}.", condition.message), WIDTH_MAX))
+        .collect()
+}
+
+/// Shows what the cluster lacks to keep real data.
+fn production(status: &StatusDocument) -> Vec<String> {
+    let conditions = status.conditions.iter();
+    conditions
+        .filter(|condition| condition.kind == "ProductionReady" && condition.status == "False")
+        .flat_map(|condition| {
+            let line = format!("Not ready for production: it {}.", condition.message);
+            std::iter::once(String::new()).chain(wrap(&line, WIDTH_MAX))
+        })
         .collect()
 }
 

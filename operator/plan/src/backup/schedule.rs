@@ -76,6 +76,8 @@ pub struct Plan {
     pub summary: Option<BackupSummary>,
     /// The condition [`HEALTHY`], if the cluster has `spec.backup`.
     pub health: Option<ConditionUpdate>,
+    /// Whether the keys of the newest backup are known to exist outside Kubernetes.
+    pub is_key_saved: bool,
 }
 
 /// Plans which backups to create and expire.
@@ -145,6 +147,7 @@ pub fn plan(observed: Observed<'_>) -> Plan {
         actions,
         summary: (summary != BackupSummary::default()).then_some(summary),
         health: Some(health),
+        is_key_saved: keys::is_saved(cluster, &backups) == Some(true),
     }
 }
 

@@ -390,6 +390,7 @@ impl<'a> Facts<'a> {
         let mut reports: Vec<Report> = self.inventory.problem.iter().cloned().collect();
         reports.extend(self.template_problem());
         reports.extend(used.filter_map(|database| self.problem_of(database)));
+        reports.extend(self.inventory.faults.iter().cloned());
         reports.dedup();
         let stalling = |report| Problem::stalling(Area::Databases, report);
         let mut problems: Vec<Problem> = reports.into_iter().map(stalling).collect();
@@ -424,6 +425,9 @@ impl<'a> Facts<'a> {
             Presence::Ours(_) if is_retired => deletion::obstacle(self, database)
                 .is_none()
                 .then_some(Action::Delete(name)),
+            Presence::Ours(_) if self.inventory.outdated_companions.contains(&name) => {
+                Some(Action::UpdateCompanions(name))
+            }
             Presence::Ours(found) => {
                 let is_due = found.is_incomplete || updates.due.contains(&name);
                 servers::correction(self, database).or(is_due.then_some(Action::Update(name)))

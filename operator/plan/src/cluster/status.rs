@@ -4,6 +4,7 @@ mod conditions;
 mod data_centers;
 mod nodes;
 mod phase;
+mod production;
 mod unused;
 
 use tim_crds::{

@@ -4,9 +4,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use serde_json::{Value, json};
 use tim_catalogue::{Report, kubernetes::NAME_TAKEN};
-use tim_crds::{TimCluster, cluster::ObjectKind, labels};
+use tim_crds::{TimCluster, cluster::{DatabaseTemplate, ObjectKind}, labels};
 
-use super::{DSN_KEY, Found, Ledger, Readiness, object_name};
+use super::{DSN_KEY, Found, Ledger, Readiness, companions, object_name, placeholders};
 use crate::{
     common_metadata,
     intent::hash,
@@ -45,7 +45,7 @@ fn label<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     Some(object.labels.as_ref()?.get(key)?)
 }
 
-fn annotation<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
+pub(super) fn annotation<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     Some(object.annotations.as_ref()?.get(key)?)
 }
 
@@ -166,11 +166,24 @@ fn database_metadata(cluster: &TimCluster, database: &str) -> Value {
     metadata(cluster, &object_name(cluster, database), Some(database))
 }
 
-/// Returns the object that the template describes. Of the template's metadata, only labels and annotations
-/// are used, so it can choose neither a namespace nor an owner.
+/// Returns the object that the template describes, before [`placeholders::identify`].
 pub fn from_template(cluster: &TimCluster, database: &str) -> Option<Value> {
     let template = cluster.spec.managed_databases.as_ref()?.template.as_ref()?;
+    let mut object = instantiate(cluster, database, template);
+    let hash = match companions::templates(cluster) {
+        [] => hash(&object),
+        companions => hash(&(&object, companions)),
+    };
+    object["metadata"]["annotations"][labels::ANNOTATION_DESIRED] = hash.into();
+    Some(object)
+}
+
+/// Of the template's metadata, only labels and annotations are used, so it can choose neither a namespace nor
+/// an owner.
+pub(super) fn instantiate(cluster: &TimCluster, database: &str, template: &DatabaseTemplate) -> Value {
     let mut object = json!(template);
+    let name = object_name(cluster, database);
+    placeholders::fill(&mut object, placeholders::DATABASE, Some(&name));
     let mut metadata = database_metadata(cluster, database);
     for section in ["labels", "annotations"] {
         let entries = object["metadata"][section].as_object().into_iter().flatten();
@@ -179,9 +192,7 @@ pub fn from_template(cluster: &TimCluster, database: &str) -> Option<Value> {
         }
     }
     object["metadata"] = metadata;
-    let hash = hash(&object);
-    object["metadata"]["annotations"][labels::ANNOTATION_DESIRED] = hash.into();
-    Some(object)
+    object
 }
 
 /// Returns the Secret of an evaluation database. The password must need no escaping in a URL.

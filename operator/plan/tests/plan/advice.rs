@@ -23,10 +23,12 @@ const RELAYED: [&str; 8] = [
     "TIM-S159", "TIM-R104", "TIM-R111", "TIM-R118", "TIM-R125", "TIM-R126", "TIM-R127", "TIM-R128",
 ];
 /// These need a model of their own. The named test follows their advice.
-const FOLLOWED_ELSEWHERE: [(&str, &str); 7] = [
+const FOLLOWED_ELSEWHERE: [(&str, &str); 9] = [
     ("TIM-K200", "status_names_what_the_host_lacks"),
     ("TIM-K201", "status_names_what_the_host_lacks"),
     ("TIM-K202", "status_names_what_the_host_lacks"),
+    ("TIM-K215", "unusable_class_names_what_makes_it_usable"),
+    ("TIM-K216", "nodes_get_a_verifying_dsn_or_none"),
     (
         "TIM-K163",
         "deletions_of_a_pod_that_returns_unchanged_back_off_and_stall",

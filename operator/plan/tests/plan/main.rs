@@ -4,6 +4,7 @@ mod adoption;
 mod advice;
 mod argo_cd;
 mod backups;
+mod classes;
 mod data_centers;
 mod databases;
 mod deletion;

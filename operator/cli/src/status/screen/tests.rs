@@ -217,6 +217,19 @@ fn conditions_are_shown_only_when_verbose() {
 }
 
 #[test]
+fn lack_for_production_is_shown_without_verbose() {
+    for (status, is_shown) in [("False", true), ("True", false)] {
+        let mut document = document();
+        document.conditions[0].kind = "ProductionReady".into();
+        document.conditions[0].status = status.into();
+        document.conditions[0].message = "lacks three nodes".into();
+        let shown = lines(&document, Detail::default(), Timestamp::UNIX_EPOCH);
+        let line = "Not ready for production: it lacks three nodes.".to_owned();
+        assert_eq!(shown.contains(&line), is_shown, "{shown:#?}");
+    }
+}
+
+#[test]
 fn failed_or_untested_canary_is_shown_without_verbose() {
     for cause in [&CANARY_FAILED, &CANARY_UNTESTED, &REVOCATION_PENDING] {
         let mut document = document();

@@ -48,6 +48,7 @@ pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condit
     judgements.extend(super::data_centers::in_sync(picture.observed));
     judgements.extend(federation::connected(picture.observed));
     judgements.extend(federation::partners_ready(picture.observed));
+    judgements.extend(super::production::condition(picture));
     merge(
         before,
         judgements,

@@ -42,6 +42,18 @@ fn new_cluster_waits_for_all_its_databases_and_starts_balanced() {
 }
 
 #[test]
+fn companions_are_updated_without_an_update_of_their_database() {
+    let mut site = Site::settled(json!({"count": 2, "template": template("Server", 1)}));
+    site.run(1);
+    let mut observed = site.observed();
+    observed.managed.outdated_companions.insert("db-2".into());
+    let update = Action::Database(managed::Action::UpdateCompanions("db-2".into()));
+    let mut actions = plan(&observed).actions;
+    actions.retain(|action| matches!(action, Action::Database(_)));
+    assert_eq!(actions, [update]);
+}
+
+#[test]
 fn database_is_not_blamed_while_no_node_starts() {
     let mut site = Site::new(json!({"count": 1}));
     while !site.is_running {

@@ -468,6 +468,7 @@ impl Site {
             managed::Action::ReplaceWorkload(_)
             | managed::Action::ReplaceClaim(_)
             | managed::Action::GrowVolume(_) => {}
+            managed::Action::UpdateCompanions(name) => panic!("{name} has no companions"),
             managed::Action::Label { name, is_retired } => {
                 self.objects.get_mut(name).unwrap().found.is_retired = *is_retired;
             }

@@ -1,0 +1,22 @@
+# Three PostgreSQL instances per database. A commit waits for one standby, and only a standby with every commit is
+# promoted. Needs CloudNativePG 1.28 or newer.
+resources:
+- {group: postgresql.cnpg.io, resource: clusters}
+dsnSecret: {suffix: -app, key: uri}
+caSecret: {suffix: -ca, key: ca.crt}
+template:
+  apiVersion: postgresql.cnpg.io/v1
+  kind: Cluster
+  spec:
+    instances: 3
+    storage:
+      size: $(TIM_SIZE)
+      storageClass: $(TIM_STORAGE_CLASS)
+    # A primary that lacks CPU misses its liveness probes and is restarted.
+    resources:
+      requests: {cpu: 500m, memory: 1Gi}
+    postgresql:
+      synchronous: {method: any, number: 1, failoverQuorum: true}
+      parameters:
+        max_connections: "300"
+        shared_buffers: 256MB
