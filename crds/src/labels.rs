@@ -26,6 +26,8 @@ pub const LABEL_SCHEDULED_BY: &str = "timcluster.io/scheduled-by";
 pub const LABEL_CLUSTER_ID: &str = "timcluster.io/cluster-id";
 /// Label on the objects of a managed database: its name in the partition map.
 pub const LABEL_DATABASE: &str = "timcluster.io/database";
+/// Label that a database class has its controller put on volume claims: the name of the database's object.
+pub const LABEL_VOLUME_OF: &str = "timcluster.io/volume-of";
 /// Label on a managed database that holds no data of the cluster; always `true`.
 pub const LABEL_RETIRED: &str = "timcluster.io/retired";
 

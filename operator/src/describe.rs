@@ -147,7 +147,8 @@ fn deletion_cause(reason: DeleteReason) -> &'static str {
 
 fn database(action: &managed::Action) -> Description {
     use managed::Action::{
-        Create, Delete, GrowVolume, Label, ReplaceClaim, ReplaceWorkload, Update, UpdateCompanions, WriteLedger,
+        Create, Delete, GrowVolume, Label, ReplaceClaim, ReplaceWorkload, Update, UpdateCompanions,
+        WriteLedger,
     };
     let (reason, sentence) = match action {
         WriteLedger(_) => (

@@ -2,6 +2,7 @@
 
 mod cache;
 mod claims;
+mod class_volumes;
 mod companions;
 mod databases;
 mod origins;

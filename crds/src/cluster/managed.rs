@@ -172,7 +172,7 @@ pub struct ManagedDatabaseStatus {
     /// Whether its object's ready condition is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
-    /// Size of an evaluation database's volume.
+    /// Size of its volume, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume_size: Option<String>,
 }

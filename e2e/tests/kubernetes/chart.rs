@@ -256,7 +256,10 @@ async fn unusable_class_is_refused() -> anyhow::Result<()> {
         ("own.extends=own", "extends itself"),
         ("own.enabled=true", "classes.own needs resources, and a template"),
         ("cloudnative-pg.templates.kind=A", "'templates' not allowed"),
-        ("cloudnative-pg.template.spec.a=$(TIM_SIZES)", "$(TIM_SIZES) is not a placeholder"),
+        (
+            "cloudnative-pg.template.spec.a=$(TIM_SIZES)",
+            "$(TIM_SIZES) is not a placeholder",
+        ),
     ] {
         let refused = refusal(&format!("managedDatabases.classes.{value}")).await?;
         anyhow::ensure!(refused.contains(said), "{value}: {refused}");

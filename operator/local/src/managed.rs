@@ -149,7 +149,7 @@ pub(crate) fn carry_out(directory: &ClusterDirectory, action: &Action) -> Result
         // A file has no template and no volume.
         Action::Create(_)
         | Action::Update(_)
-| Action::UpdateCompanions(_)
+        | Action::UpdateCompanions(_)
         | Action::ReplaceWorkload(_)
         | Action::ReplaceClaim(_)
         | Action::GrowVolume(_) => Ok(()),

@@ -31,6 +31,7 @@ use tim_crds::{
 use crate::{
     condition::whole_seconds,
     observed::{Dsn, PodStart, Volume, Warning},
+    short_forms::class,
 };
 pub use readiness::{Readiness, SOAK};
 
@@ -105,7 +106,7 @@ pub struct Found {
     /// Whether an evaluation database has its volume, but has lost its StatefulSet, its Service, or a Secret
     /// of which the nodes have a copy.
     pub is_incomplete: bool,
-    /// The size of an evaluation database's volume.
+    /// The size of its volume, if it is an evaluation database or of a class.
     pub volume: Option<String>,
     /// When the operator last changed it.
     pub updated: Option<Timestamp>,
@@ -281,6 +282,7 @@ fn merge<'a>(
             let mut same_name = found.iter().filter(|found| found.name == database.name);
             let volume = same_name.find_map(|found| found.volume.as_deref());
             let capacity = match volume.or(database.volume_size.as_deref()) {
+                Some(volume) if database.template.is_some() => class::capacity_within(managed, volume),
                 Some(volume) => objects::evaluation_capacity(cluster, volume),
                 None => managed.capacity.clone(),
             };

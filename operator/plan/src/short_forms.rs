@@ -48,5 +48,11 @@ pub fn reported_spec(cluster: &TimCluster) -> Result<Value, serde_json::Error> {
             spec[name] = value;
         }
     }
+    // The API server refuses a class beside its template.
+    if let Some(Value::Object(managed)) = spec.get_mut("managedDatabases")
+        && managed.contains_key("template")
+    {
+        managed.retain(|name, _| name != "class" && name != "size");
+    }
     Ok(spec)
 }

@@ -42,7 +42,10 @@ pub(super) async fn update(
             let patch = Patch::Apply(&companion.object);
             context.api_writes.add(1, &[]);
             let applied = api(resource).patch(&companion.name, &parameters, &patch).await;
-            applied.map_err(Failure::api(format!("write {} {}", companion.kind.kind, companion.name)))?;
+            applied.map_err(Failure::api(format!(
+                "write {} {}",
+                companion.kind.kind, companion.name
+            )))?;
         }
     }
     for (kind, name, uid) in &changes.delete {

@@ -27,7 +27,9 @@ pub(super) async fn action(
     let read = &seen.snapshot.managed;
     let name = match action {
         Action::WriteLedger(ledger) => return write_ledger(context, cluster, read, ledger).await,
-        Action::UpdateCompanions(name) => return super::companions::update(context, cluster, read, name).await,
+        Action::UpdateCompanions(name) => {
+            return super::companions::update(context, cluster, read, name).await;
+        }
         Action::Create(name)
         | Action::Update(name)
         | Action::ReplaceWorkload(name)

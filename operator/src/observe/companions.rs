@@ -32,11 +32,17 @@ impl ManagedDatabases {
     pub(super) async fn read_companions(&mut self, context: &Context, cluster: &TimCluster) {
         let mut owners = self.companions.owners.clone();
         owners.retain(|name, _| {
-            let presence = self.inventory.ledger.get(name).map(|entry| self.inventory.presence(entry));
+            let presence = self
+                .inventory
+                .ledger
+                .get(name)
+                .map(|entry| self.inventory.presence(entry));
             matches!(presence, Some(Presence::Ours(found)) if !found.is_outdated && !found.is_retired)
         });
-        let kinds: BTreeSet<ObjectKind> =
-            owners.values().flat_map(|owner| companions::kinds(cluster, owner)).collect();
+        let kinds: BTreeSet<ObjectKind> = owners
+            .values()
+            .flat_map(|owner| companions::kinds(cluster, owner))
+            .collect();
         let mut live = BTreeMap::new();
         for kind in kinds {
             match list(context, cluster, &kind).await {
@@ -62,7 +68,11 @@ impl ManagedDatabases {
     }
 
     #[tim_macros::boxed]
-    pub(super) async fn read_authorities(&mut self, context: &Context, cluster: &TimCluster) -> Result<(), Failure> {
+    pub(super) async fn read_authorities(
+        &mut self,
+        context: &Context,
+        cluster: &TimCluster,
+    ) -> Result<(), Failure> {
         let spec = cluster.spec.managed_databases.as_ref();
         // Whether an unusable class has a CA is unknown.
         let is_unknown = spec.is_some_and(|spec| spec.class.is_some() && spec.template.is_none());
@@ -84,7 +94,9 @@ impl ManagedDatabases {
                 self.inventory.faults.push(report.clone());
                 self.inventory.dsns.insert(database.name.clone(), Dsn::KeyMissing);
             }
-            self.companions.authorities.insert(database.name, certificate.ok());
+            self.companions
+                .authorities
+                .insert(database.name, certificate.ok());
         }
         Ok(())
     }
@@ -99,7 +111,7 @@ impl ManagedDatabases {
     }
 }
 
-/// Lists all of the namespace's objects of a kind, because one without our labels may have a companion's name.
+/// Lists all objects of a kind, because one without the cluster's labels may have a companion's name.
 async fn list(
     context: &Context,
     cluster: &TimCluster,
@@ -110,5 +122,8 @@ async fn list(
     let api = Api::<DynamicObject>::namespaced_with(context.client.clone(), &namespace, &resource);
     let objects = api.list(&ListParams::default()).await;
     let objects = objects.map_err(|error| unusable(kind, &tim_catalogue::chain(&error)))?;
-    Ok((resource, objects.into_iter().map(|object| object.metadata).collect()))
+    Ok((
+        resource,
+        objects.into_iter().map(|object| object.metadata).collect(),
+    ))
 }

@@ -90,6 +90,7 @@ impl ManagedDatabases {
             let dsn = objects::dsn(found.map(data).as_ref(), &reference.key);
             read.inventory.dsns.insert(database.name, dsn);
         }
+        read.read_class_volumes(context, cluster).await?;
         read.read_authorities(context, cluster).await?;
         read.read_companions(context, cluster).await;
         Ok(read)
@@ -179,7 +180,9 @@ impl ManagedDatabases {
             found.readiness = Readiness::of(&object.data["status"], named, generation, found.updated);
             self.inventory.objects.push(found);
             if is_current {
-                self.companions.owners.insert(database.clone(), object.metadata.clone());
+                self.companions
+                    .owners
+                    .insert(database.clone(), object.metadata.clone());
             }
             self.uids
                 .insert((kind.clone(), database), object.uid().unwrap_or_default());
@@ -332,7 +335,11 @@ pub(super) fn unusable(kind: &ObjectKind, reason: &str) -> Report {
 }
 
 /// Returns the API resource of a kind, if it is installed, namespaced and allowed.
-pub(super) async fn discover(context: &Context, cluster: &TimCluster, kind: &ObjectKind) -> Result<ApiResource, Report> {
+pub(super) async fn discover(
+    context: &Context,
+    cluster: &TimCluster,
+    kind: &ObjectKind,
+) -> Result<ApiResource, Report> {
     let (group, version) = kind
         .api_version
         .split_once('/')

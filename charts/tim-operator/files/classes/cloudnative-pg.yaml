@@ -9,6 +9,9 @@ template:
   kind: Cluster
   spec:
     instances: 3
+    # By this label on the volume claims, the capacity follows their real size.
+    inheritedMetadata:
+      labels: {timcluster.io/volume-of: $(TIM_DATABASE)}
     storage:
       size: $(TIM_SIZE)
       storageClass: $(TIM_STORAGE_CLASS)

@@ -1,5 +1,5 @@
-//! `managedDatabases.caSecret`: makes the nodes verify a database whose controller publishes its CA apart from
-//! its DSN.
+//! `managedDatabases.caSecret`: makes the nodes verify a database whose controller publishes its CA apart
+//! from its DSN.
 
 use tim_catalogue::{Report, kubernetes_databases::DATABASE_CA_MISSING};
 use tim_crds::{
@@ -39,7 +39,8 @@ pub fn certificate(reference: &SecretKey, secret: Option<&SecretData>) -> Result
 }
 
 /// Rewrites what was read of a database's Secret, so that its DSN verifies the server with `certificate`.
-/// Without one, the Secret counts as missing: the nodes keep the DSN that they have, and get no unverified one.
+/// Without one, the Secret counts as missing: the nodes keep the DSN that they have, and get no unverified
+/// one.
 pub fn require(secrets: &mut DatabaseSecrets, database: &ManagedDatabaseStatus, certificate: Option<&[u8]>) {
     let Some(certificate) = certificate else {
         secrets.referenced.remove(&database.name);
@@ -50,7 +51,8 @@ pub fn require(secrets: &mut DatabaseSecrets, database: &ManagedDatabaseStatus, 
     };
     if let Some(dsn) = secret.get_mut(&database.dsn_secret_ref.key) {
         let file = format!("{}/{}.{KEY}", paths::DATABASES, database.name);
-        *dsn = verifying(String::from_utf8_lossy(dsn).trim(), &file).into_bytes();
+        let text = verifying(String::from_utf8_lossy(dsn).trim(), &file);
+        *dsn = text.into_bytes();
     }
     secret.insert(KEY.to_owned(), certificate.to_vec());
 }

@@ -48,7 +48,8 @@ pub fn is_wanted(cluster: &TimCluster, kind: &ObjectKind) -> bool {
 
 fn recorded(owner: &ObjectMeta) -> Vec<ObjectKind> {
     let text = objects::annotation(owner, labels::ANNOTATION_COMPANIONS);
-    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    text.and_then(|text| serde_json::from_str(text).ok())
+        .unwrap_or_default()
 }
 
 /// Returns the kinds that the driver must read for the database whose object is `owner`.
@@ -71,23 +72,38 @@ fn wanted(cluster: &TimCluster, database: &str, owner: &ObjectMeta) -> Result<Ve
     let mut all: Vec<Companion> = Vec::new();
     for (index, template) in templates(cluster).iter().enumerate() {
         let invalid = |reason: &str| {
-            Report::new(&TEMPLATE_UNUSABLE, format!("managedDatabases.companions[{index}]: {reason}"))
+            Report::new(
+                &TEMPLATE_UNUSABLE,
+                format!("managedDatabases.companions[{index}]: {reason}"),
+            )
         };
-        let stated = template.fields.get("metadata").and_then(|metadata| metadata["name"].as_str());
+        let stated = template
+            .fields
+            .get("metadata")
+            .and_then(|metadata| metadata["name"].as_str());
         let suffix = stated.map_or(Some(""), |name| name.strip_prefix(placeholders::DATABASE));
         let Some(suffix) = suffix.filter(|suffix| suffix.is_empty() || suffix.starts_with('-')) else {
-            return Err(invalid("metadata.name must be $(TIM_DATABASE) or $(TIM_DATABASE)-SUFFIX"));
+            return Err(invalid(
+                "metadata.name must be $(TIM_DATABASE) or $(TIM_DATABASE)-SUFFIX",
+            ));
         };
         let name = format!("{owner_name}{suffix}");
         let has_kind = |kind: Option<&ObjectKind>| is_same_kind(kind, Some(&template.kind));
         if has_kind(owner_kind) {
             return Err(invalid("its kind must differ from the template's"));
         }
-        if all.iter().any(|other| other.name == name && has_kind(Some(&other.kind))) {
+        if all
+            .iter()
+            .any(|other| other.name == name && has_kind(Some(&other.kind)))
+        {
             return Err(invalid("an earlier one has its kind and name; set metadata.name"));
         }
         let mut object = objects::instantiate(cluster, database, template);
-        placeholders::fill(&mut object, placeholders::DATABASE_ID, Some(placeholders::database_id(owner)));
+        placeholders::fill(
+            &mut object,
+            placeholders::DATABASE_ID,
+            Some(placeholders::database_id(owner)),
+        );
         object["metadata"]["name"] = name.as_str().into();
         object["metadata"]["ownerReferences"] = json!([{
             "apiVersion": owner_kind.map(|kind| &kind.api_version),
@@ -97,7 +113,11 @@ fn wanted(cluster: &TimCluster, database: &str, owner: &ObjectMeta) -> Result<Ve
         }]);
         let hash = hash(&object);
         object["metadata"]["annotations"][labels::ANNOTATION_DESIRED] = hash.into();
-        all.push(Companion { kind: template.kind.clone(), name, object });
+        all.push(Companion {
+            kind: template.kind.clone(),
+            name,
+            object,
+        });
     }
     Ok(all)
 }
@@ -119,7 +139,9 @@ pub fn changes(
         let Some(present) = live.get(&companion.kind) else {
             continue;
         };
-        let present = present.iter().find(|other| other.name.as_ref() == Some(&companion.name));
+        let present = present
+            .iter()
+            .find(|other| other.name.as_ref() == Some(&companion.name));
         if present.is_some_and(|present| !objects::is_ours(cluster, present)) {
             let observed = format!(
                 "{} {} is not a companion of {database}; delete it",

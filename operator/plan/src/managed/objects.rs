@@ -4,7 +4,11 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use serde_json::{Value, json};
 use tim_catalogue::{Report, kubernetes::NAME_TAKEN};
-use tim_crds::{TimCluster, cluster::{DatabaseTemplate, ObjectKind}, labels};
+use tim_crds::{
+    TimCluster,
+    cluster::{DatabaseTemplate, ObjectKind},
+    labels,
+};
 
 use super::{DSN_KEY, Found, Ledger, Readiness, companions, object_name, placeholders};
 use crate::{

@@ -71,12 +71,21 @@ fn filled(cluster: &TimCluster, platform: &Platform) -> Result<Option<DatabaseCl
         return Ok(None);
     };
     let unusable = |reason: &str| {
-        Report::new(&CLASS_UNUSABLE, format!("managedDatabases.class: {name} {reason}"))
+        Report::new(
+            &CLASS_UNUSABLE,
+            format!("managedDatabases.class: {name} {reason}"),
+        )
     };
     let Some(mut class) = platform.database_classes.get(name).cloned() else {
         let known: Vec<&str> = platform.database_classes.keys().map(String::as_str).collect();
-        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-        return Err(unusable(&format!("is not a class of the operator's chart, which has {known}")));
+        let known = if known.is_empty() {
+            "none".to_owned()
+        } else {
+            known.join(", ")
+        };
+        return Err(unusable(&format!(
+            "is not a class of the operator's chart, which has {known}"
+        )));
     };
     let store = cluster.spec.object_storage.as_deref();
     let path = store.map(|store| path(cluster, store));
@@ -90,7 +99,11 @@ fn filled(cluster: &TimCluster, platform: &Platform) -> Result<Option<DatabaseCl
     let credentials = Some("objectStorage.credentialsSecretRef");
     // Each placeholder, its value, and the field without which the class is unusable.
     let values = [
-        ("$(TIM_SIZE)", managed.size.as_deref(), Some("managedDatabases.size")),
+        (
+            "$(TIM_SIZE)",
+            managed.size.as_deref(),
+            Some("managedDatabases.size"),
+        ),
         ("$(TIM_STORAGE_CLASS)", storage_class, None),
         ("$(TIM_S3_PATH)", path.as_deref(), Some("objectStorage")),
         ("$(TIM_S3_REGION)", region.or(Some(DEFAULT_REGION)), None),
@@ -124,6 +137,15 @@ fn path(cluster: &TimCluster, store: &S3) -> String {
     let mut segments = vec![store.bucket.as_str(), prefix, cluster_id.as_str()];
     segments.retain(|segment| !segment.is_empty());
     segments.join("/")
+}
+
+/// Returns the spec's capacity, or less if the real volume is too small for it, as before an expansion.
+pub(crate) fn capacity_within(managed: &ManagedDatabases, volume: &str) -> Option<String> {
+    let stated = managed.capacity.clone()?;
+    let size = managed.size.as_deref().unwrap_or_default();
+    let is_short = quantity::less(volume, size) || quantity::less(volume, &stated);
+    let real = capacity(volume).filter(|real| is_short && quantity::less(real, &stated));
+    real.or(Some(stated))
 }
 
 /// Returns the capacity of a database whose volume has this size. It has at most six digits, like the field.

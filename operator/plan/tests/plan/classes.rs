@@ -12,7 +12,7 @@ use tim_crds::{
     labels,
 };
 use tim_plan::{
-    managed::{authority, companions, objects, placeholders},
+    managed::{Found, Inventory, authority, companions, objects, placeholders},
     objects::{DatabaseSecrets, SecretData},
     platform::Platform,
     short_forms::{class, expand},
@@ -73,7 +73,10 @@ fn class_fills_in_its_template_and_gives_each_database_its_own_archive() {
     assert_eq!(managed["dsnSecret"], json!({"suffix": "-app", "key": "uri"}));
     let mut object = objects::from_template(&cluster, "db-2").unwrap();
     placeholders::identify(&mut object, "f00d");
-    assert_eq!(object["spec"], json!({"size": "50Gi", "archive": "s3://files/tim/one/chat-db-2-f00d"}));
+    assert_eq!(
+        object["spec"],
+        json!({"size": "50Gi", "archive": "s3://files/tim/one/chat-db-2-f00d"})
+    );
     let live: ObjectMeta = from_value(object["metadata"].take()).unwrap();
     assert_eq!(placeholders::database_id(&live), "f00d");
     let wanted = objects::from_template(&cluster, "db-2");
@@ -92,8 +95,26 @@ fn capacity_follows_the_size_even_without_the_class() {
         let managed = of_class("unknown", size).spec.managed_databases.unwrap();
         assert_eq!(managed.capacity.as_deref(), Some(capacity));
     }
-    let stated = expanded(json!({"managedDatabases": {"class": "archived", "size": "50Gi", "capacity": "9Gi"}}));
+    let stated =
+        expanded(json!({"managedDatabases": {"class": "archived", "size": "50Gi", "capacity": "9Gi"}}));
     assert_eq!(json!(stated.spec)["managedDatabases"]["capacity"], "9Gi");
+}
+
+#[test]
+fn capacity_grows_only_with_the_real_volume() {
+    let cluster = of_class("archived", "100Gi");
+    for (volume, capacity) in [(Some("50Gi"), "35Gi"), (Some("128Gi"), "70Gi"), (None, "70Gi")] {
+        let mut inventory = Inventory::default();
+        inventory.objects.push(Found {
+            name: "db-1".into(),
+            template: Some(kind("Server")),
+            volume: volume.map(str::to_owned),
+            ..Found::default()
+        });
+        inventory.adopt(&cluster, jiff::Timestamp::UNIX_EPOCH);
+        let merged = inventory.merge(&cluster);
+        assert_eq!(merged.spec.databases[0].capacity.as_deref(), Some(capacity));
+    }
 }
 
 #[test]
@@ -103,8 +124,13 @@ fn unusable_class_names_what_makes_it_usable() {
         (of_class("archive", "1Gi"), "which has archived"),
         (without_bucket, "needs spec.objectStorage"),
     ] {
-        let message = class::check(&cluster, &platform()).unwrap_err().condition_message();
-        assert!(message.starts_with("TIM-K215") && message.contains(advice), "{message}");
+        let message = class::check(&cluster, &platform())
+            .unwrap_err()
+            .condition_message();
+        assert!(
+            message.starts_with("TIM-K215") && message.contains(advice),
+            "{message}"
+        );
         assert_eq!(objects::from_template(&cluster, "db-1"), None);
     }
     assert_eq!(class::check(&of_class("archived", "1Gi"), &platform()), Ok(()));
@@ -152,8 +178,10 @@ impl Namespace {
             }
             for companion in changes.apply {
                 assert_eq!(companion.object["spec"]["server"], "chat-db-1");
-                self.schedules.retain(|other| other.name.as_ref() != Some(&companion.name));
-                self.schedules.push(from_value(companion.object["metadata"].clone()).unwrap());
+                self.schedules
+                    .retain(|other| other.name.as_ref() != Some(&companion.name));
+                self.schedules
+                    .push(from_value(companion.object["metadata"].clone()).unwrap());
                 log.push(format!("apply {}", companion.name));
             }
             for (_, name, _) in changes.delete {
@@ -170,16 +198,28 @@ fn companions_are_created_restored_updated_and_removed() {
     let mut namespace = Namespace::new();
     let mut weekly = schedule(Some("$(TIM_DATABASE)-weekly"));
     let first = with_companions(&[schedule(None), weekly.clone()]);
-    assert_eq!(namespace.follow(&first), ["apply chat-db-1", "apply chat-db-1-weekly"]);
-    assert_eq!(json!(namespace.schedules[0])["ownerReferences"][0]["uid"], "owner");
+    assert_eq!(
+        namespace.follow(&first),
+        ["apply chat-db-1", "apply chat-db-1-weekly"]
+    );
+    assert_eq!(
+        json!(namespace.schedules[0])["ownerReferences"][0]["uid"],
+        "owner"
+    );
     namespace.schedules.remove(0);
     assert_eq!(namespace.follow(&first), ["apply chat-db-1"]);
 
     weekly["spec"]["day"] = "Monday".into();
     let second = with_companions(&[weekly]);
     // That makes the change wait for each database's turn.
-    assert_ne!(objects::from_template(&first, "db-1"), objects::from_template(&second, "db-1"));
-    assert_eq!(namespace.follow(&second), ["apply chat-db-1-weekly", "delete chat-db-1"]);
+    assert_ne!(
+        objects::from_template(&first, "db-1"),
+        objects::from_template(&second, "db-1")
+    );
+    assert_eq!(
+        namespace.follow(&second),
+        ["apply chat-db-1-weekly", "delete chat-db-1"]
+    );
 
     let none = with_companions(&[]);
     assert_eq!(namespace.follow(&none), ["delete chat-db-1-weekly"]);
@@ -189,7 +229,9 @@ fn companions_are_created_restored_updated_and_removed() {
 #[test]
 fn companion_touches_no_other_object() {
     let mut namespace = Namespace::new();
-    namespace.schedules.push(from_value(json!({"name": "chat-db-1"})).unwrap());
+    namespace
+        .schedules
+        .push(from_value(json!({"name": "chat-db-1"})).unwrap());
     for (companions, expected) in [
         (vec![schedule(None)], "TIM-K104"),
         (vec![schedule(Some("nightly"))], "TIM-K171"),
@@ -217,19 +259,35 @@ fn nodes_get_a_verifying_dsn_or_none() {
     assert_eq!(authority::reference(&cluster, &database(None)), None);
     let database = database(Some(kind("Server")));
     let reference = authority::reference(&cluster, &database).unwrap();
-    let missing = authority::certificate(&reference, None).unwrap_err().condition_message();
-    assert!(missing.starts_with("TIM-K216") && missing.contains("chat-db-1-ca"), "{missing}");
+    let missing = authority::certificate(&reference, None)
+        .unwrap_err()
+        .condition_message();
+    assert!(
+        missing.starts_with("TIM-K216") && missing.contains("chat-db-1-ca"),
+        "{missing}"
+    );
     let file = |key: &str, value: &str| (key.to_owned(), value.as_bytes().to_vec());
     let published = SecretData::from([file("ca.crt", "public"), file("ca.key", "private")]);
     let certificate = authority::certificate(&reference, Some(&published)).unwrap();
 
     for (dsn, expected) in [
-        ("postgresql://h/d\n", "postgresql://h/d?sslmode=verify-full&sslrootcert="),
-        ("postgres://h/d?sslmode=require&port=1", "postgres://h/d?port=1&sslmode=verify-full&sslrootcert="),
-        ("mysql://h/d?ssl-mode=DISABLED", "mysql://h/d?ssl-mode=VERIFY_IDENTITY&ssl-ca="),
+        (
+            "postgresql://h/d\n",
+            "postgresql://h/d?sslmode=verify-full&sslrootcert=",
+        ),
+        (
+            "postgres://h/d?sslmode=require&port=1",
+            "postgres://h/d?port=1&sslmode=verify-full&sslrootcert=",
+        ),
+        (
+            "mysql://h/d?ssl-mode=DISABLED",
+            "mysql://h/d?ssl-mode=VERIFY_IDENTITY&ssl-ca=",
+        ),
     ] {
         let mut secrets = DatabaseSecrets::default();
-        secrets.referenced.insert("db-1".into(), [file("uri", dsn)].into());
+        secrets
+            .referenced
+            .insert("db-1".into(), [file("uri", dsn)].into());
         authority::require(&mut secrets, &database, Some(certificate.as_slice()));
         let expected = format!("{expected}/etc/tim/databases/db-1.ca.crt");
         let files = SecretData::from([file("uri", &expected), file("ca.crt", "public")]);
@@ -256,14 +314,18 @@ fn nodes_export_to_the_platform_unless_their_cluster_chooses_otherwise() {
 fn production_ready_lists_what_is_missing_and_leaves_ready_alone() {
     let mut observed = running();
     let unsaved = "a verified backup, proof that its key is saved outside Kubernetes";
-    assert_eq!(planned_condition(&observed, "ProductionReady"), format!("False lacks {unsaved}"));
+    assert_eq!(
+        planned_condition(&observed, "ProductionReady"),
+        format!("False lacks {unsaved}")
+    );
     assert!(planned_condition(&observed, "Ready").starts_with("True"));
 
     let mut worst = observed.clone();
     let spec = &mut worst.cluster.spec;
     spec.replicas = 1;
     spec.databases.clear();
-    spec.listeners = from_value(json!([{"name": "client", "port": 80, "service": {"type": "NodePort"}}])).unwrap();
+    spec.listeners =
+        from_value(json!([{"name": "client", "port": 80, "service": {"type": "NodePort"}}])).unwrap();
     assert_eq!(
         planned_condition(&worst, "ProductionReady"),
         format!("False lacks production databases, three nodes, {unsaved}, TLS on a public listener")
@@ -282,5 +344,8 @@ fn production_ready_lists_what_is_missing_and_leaves_ready_alone() {
         "status": {"phase": "Completed", "pointInTime": now, "storageKey": key},
     });
     observed.kubernetes.backups.push(from_value(backup).unwrap());
-    assert_eq!(planned_condition(&observed, "ProductionReady"), "True nothing is missing");
+    assert_eq!(
+        planned_condition(&observed, "ProductionReady"),
+        "True nothing is missing"
+    );
 }

@@ -1,5 +1,5 @@
-//! The condition `ProductionReady`, which lists what a cluster lacks to keep real data. It is advice: no other
-//! condition depends on it.
+//! The condition `ProductionReady`, which lists what a cluster lacks to keep real data. It is advice: no
+//! other condition depends on it.
 
 use super::StatusInputs;
 use crate::{condition::ConditionUpdate, exposure, managed::is_unused, observed::Observed};
@@ -16,16 +16,28 @@ pub(super) fn condition(picture: &StatusInputs<'_>) -> Option<ConditionUpdate> {
     }
     let cluster = &observed.cluster;
     let backup = &picture.work.backup;
-    let is_verified = backup.summary.iter().any(|summary| summary.last_verified_time.is_some());
-    let is_exposed = exposure::entries(cluster).iter().any(|entry| entry.refusal().is_some());
+    let is_verified = backup
+        .summary
+        .iter()
+        .any(|summary| summary.last_verified_time.is_some());
+    let is_exposed = exposure::entries(cluster)
+        .iter()
+        .any(|entry| entry.refusal().is_some());
     let checks = [
         (has_evaluation_database(observed), "production databases"),
         (cluster.spec.replicas < NODES_MIN, "three nodes"),
         (cluster.spec.backup.is_none() || !is_verified, "a verified backup"),
-        (!backup.is_key_saved, "proof that its key is saved outside Kubernetes"),
+        (
+            !backup.is_key_saved,
+            "proof that its key is saved outside Kubernetes",
+        ),
         (is_exposed, "TLS on a public listener"),
     ];
-    let missing: Vec<&str> = checks.iter().filter(|check| check.0).map(|check| check.1).collect();
+    let missing: Vec<&str> = checks
+        .iter()
+        .filter(|check| check.0)
+        .map(|check| check.1)
+        .collect();
     Some(if missing.is_empty() {
         ConditionUpdate::yes(TYPE, "Complete", "nothing is missing")
     } else {
