@@ -477,6 +477,9 @@ pub struct ShippedEvent {
     /// W3C trace context. Empty unless the message is sampled.
     #[prost(string, tag = "2")]
     pub traceparent: ::prost::alloc::string::String,
+    /// The W3C `tracestate`, of at most 512 bytes.
+    #[prost(string, tag = "3")]
+    pub tracestate: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventId {

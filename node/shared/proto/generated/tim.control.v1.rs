@@ -829,7 +829,7 @@ pub struct Repartition {
     #[prost(message, optional, tag = "67")]
     pub timed_hold: ::core::option::Option<TimedHold>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BalanceRequest {
     /// The TimCluster's `status.balance` as JSON, which the node shows in its console. Empty if there is none yet.
     #[prost(string, tag = "1")]
@@ -837,6 +837,16 @@ pub struct BalanceRequest {
     /// When it changes, the leader takes a new sample at once.
     #[prost(string, tag = "2")]
     pub sample_key: ::prost::alloc::string::String,
+    /// The databases that have a capacity. An import waits while one is nearly full.
+    #[prost(message, repeated, tag = "3")]
+    pub capacities: ::prost::alloc::vec::Vec<DatabaseCapacity>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DatabaseCapacity {
+    #[prost(string, tag = "1")]
+    pub database: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BalanceReply {
@@ -872,6 +882,9 @@ pub struct SlotUsage {
     pub sample_key: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(sint64, tag = "8")]
     pub sampled_unix_ms: i64,
+    /// What all buckets have gained in about the last hour, whatever its timestamps. 0 if that may be noise.
+    #[prost(uint64, tag = "9")]
+    pub grown_bytes_per_hour: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockAccountRequest {

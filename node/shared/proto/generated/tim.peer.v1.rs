@@ -12,6 +12,9 @@ pub struct TraceContext {
     /// Bit 0: sampled.
     #[prost(uint32, tag = "3")]
     pub flags: u32,
+    /// The W3C `tracestate`, of at most 512 bytes.
+    #[prost(string, tag = "4")]
+    pub tracestate: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FeaturesRequest {}
@@ -2782,6 +2785,9 @@ pub struct KeepTraceRequest {
     /// W3C trace context.
     #[prost(string, tag = "2")]
     pub traceparent: ::prost::alloc::string::String,
+    /// The W3C `tracestate`, of at most 512 bytes.
+    #[prost(string, tag = "3")]
+    pub tracestate: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeepTraceReply {}
