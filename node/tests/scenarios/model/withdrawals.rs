@@ -19,6 +19,7 @@ mod world;
 use crate::support::eventually;
 use client::Answer;
 use run::Run;
+use table::Origins;
 use tim_core::proof::Proof;
 use user::{Group, User};
 use ways::Way;
@@ -28,7 +29,7 @@ use world::World;
 #[tim_macros::boxed]
 async fn check_own_logins(world: World) {
     let is_checked = |way: Way, group| group == Group::Own && !way.needs_address();
-    let mut run = Run::prepare(world, &[], is_checked).await;
+    let mut run = Run::prepare(world, Origins::All, is_checked).await;
     run.check().await;
 }
 
@@ -51,16 +52,28 @@ async fn access_ends_for_the_address_on_both_hosts() {
         Way::RemovalAtStandby => group == Group::Standby,
         _ => false,
     };
-    let mut run = Run::prepare(World::partners("").await, &table::MAIN_ORIGINS, is_checked).await;
+    let mut run = Run::prepare(World::partners("").await, Origins::Main, is_checked).await;
+    run.check().await;
+}
+
+/// Checks every way against every client of an address.
+#[tim_macros::boxed]
+async fn check_addresses(origins: Origins) {
+    let is_checked = |way: Way, group| group != Group::Own || way.needs_address();
+    let mut run = Run::prepare(World::partners("").await, origins, is_checked).await;
     run.check().await;
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn every_way_ends_the_address_that_any_login_has_opened() {
-    let is_checked = |way: Way, group| group != Group::Own || way.needs_address();
-    let mut run = Run::prepare(World::partners("").await, &table::all_origins(), is_checked).await;
-    run.check().await;
+async fn every_way_ends_the_address() {
+    check_addresses(Origins::Sample).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_every_way_ends_the_address_that_any_login_has_opened() {
+    check_addresses(Origins::All).await;
 }
 
 /// Several devices may share the ID under which the owner logs in with the password.

@@ -2,7 +2,7 @@
 
 use super::client::{Answer, Client};
 use super::run::{Run, expected_answer};
-use super::table::all_origins;
+use super::table::Origins;
 use super::user::{Group, User};
 use super::ways::Way;
 use super::world::{CLOSING_SECONDS, HOME, POLL_INTERVAL, STANDBY, World};
@@ -21,8 +21,12 @@ const LATENCY: Duration = Duration::from_millis(100);
 const MARK_SECONDS: u64 = 5;
 
 #[tim_macros::boxed]
-async fn prepare(is_chosen: fn(Way, Group) -> bool) -> Run {
-    Run::prepare(World::partners("").await, &all_origins(), is_chosen).await
+async fn prepare(origins: Origins, is_chosen: fn(Way, Group) -> bool) -> Run {
+    Run::prepare(World::partners("").await, origins, is_chosen).await
+}
+
+fn involves_standby(way: Way, group: Group) -> bool {
+    group == Group::Standby || way == Way::RemovalAtStandby
 }
 
 /// Returns the standby credentials, each with the answer that the tables demand.
@@ -77,7 +81,18 @@ async fn assert_first_answers(world: &World, mut pending: Vec<(&User, &Client, A
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn restored_standby_admits_no_withdrawn_credential() {
-    let mut run = prepare(|way, group| group == Group::Standby || way == Way::RemovalAtStandby).await;
+    withdraw_and_restore_standby(Origins::Sample).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_restored_standby_admits_no_withdrawn_credential_of_any_origin() {
+    withdraw_and_restore_standby(Origins::All).await;
+}
+
+#[tim_macros::boxed]
+async fn withdraw_and_restore_standby(origins: Origins) {
+    let mut run = prepare(origins, involves_standby).await;
     let backup = run.world.net().backup(STANDBY);
     run.withdraw().await;
 
@@ -103,10 +118,23 @@ async fn back_up_home(world: &World) -> Backup {
     world.net().backup(HOME)
 }
 
+/// Each way has one user, and the groups take turns.
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn restored_home_withdraws_access_like_any_other() {
-    let mut run = prepare(|_, _| true).await;
+    let is_chosen = |way: Way, group: Group| way as usize % Group::all().len() == group as usize;
+    restore_home_and_withdraw(Origins::Sample, is_chosen).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_restored_home_withdraws_access_in_every_cell() {
+    restore_home_and_withdraw(Origins::All, |_, _| true).await;
+}
+
+#[tim_macros::boxed]
+async fn restore_home_and_withdraw(origins: Origins, is_chosen: fn(Way, Group) -> bool) {
+    let mut run = prepare(origins, is_chosen).await;
     let backup = back_up_home(&run.world).await;
     let lost = json!({"name": "lost", "password": "secret"});
     run.world.admin(0, "POST", "/accounts", lost).await;
@@ -125,7 +153,18 @@ async fn restored_home_withdraws_access_like_any_other() {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn restored_home_revives_no_standby_credential_or_removed_device() {
-    let mut run = prepare(|way, group| group == Group::Standby || way == Way::RemovalAtStandby).await;
+    withdraw_and_restore_home(Origins::Sample).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_restored_home_revives_no_standby_credential_or_removed_device_of_any_origin() {
+    withdraw_and_restore_home(Origins::All).await;
+}
+
+#[tim_macros::boxed]
+async fn withdraw_and_restore_home(origins: Origins) {
+    let mut run = prepare(origins, involves_standby).await;
     let backup = back_up_home(&run.world).await;
     run.world.provider.records().outage = None;
     run.withdraw().await;
@@ -196,7 +235,8 @@ async fn assert_removed_again(run: &Run, user: &User) {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn removal_at_the_standby_reaches_a_home_that_was_down() {
-    let mut run = prepare(|way, group| way == Way::RemovalAtStandby && group != Group::OpenAddress).await;
+    let is_chosen = |way: Way, group: Group| way == Way::RemovalAtStandby && group != Group::OpenAddress;
+    let mut run = prepare(Origins::All, is_chosen).await;
     run.world.net_mut().kill(HOME);
     // A removal in the second of a JWT would spare it.
     run.world.skip(2);

@@ -1,7 +1,7 @@
 //! Withdraws access from all users of a world, and compares the result with the tables.
 
 use super::client::{Answer, Client};
-use super::table::{Cell, Table};
+use super::table::{Cell, Origins, Table};
 use super::user::{Group, User};
 use super::ways::Way;
 use super::world::{LIFETIME_SECONDS, World};
@@ -25,7 +25,7 @@ pub(super) struct Run {
 impl Run {
     /// Creates a user for each chosen pair of a way and a group. Addresses are opened from `origins`.
     #[tim_macros::boxed]
-    pub(super) async fn prepare(world: World, origins: &[Proof], is_chosen: fn(Way, Group) -> bool) -> Self {
+    pub(super) async fn prepare(world: World, origins: Origins, is_chosen: fn(Way, Group) -> bool) -> Self {
         let mut run = Self {
             table: Table::read(),
             world,
@@ -50,10 +50,11 @@ impl Run {
     }
 
     #[tim_macros::boxed]
-    async fn add_users(&mut self, way: Way, origins: &[Proof], is_chosen: fn(Way, Group) -> bool) {
+    async fn add_users(&mut self, way: Way, origins: Origins, is_chosen: fn(Way, Group) -> bool) {
         for group in Group::all().into_iter().filter(|group| is_chosen(way, *group)) {
             let number = u16::try_from(self.users.len()).unwrap();
-            let user = User::create(&self.world, number, way, group, origins).await;
+            let proofs = origins.of_user(number, way);
+            let user = User::create(&self.world, number, way, group, &proofs).await;
             self.users.push(user);
         }
     }

@@ -8,7 +8,7 @@ const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/design/sign-on.
 /// The only column that is no proof. It is the last of the first table.
 const OLD_COOKIE: &str = "New sign-on with the old cookie";
 /// One origin of each lifetime: the provider's, a fixed one, and none.
-pub(super) const MAIN_ORIGINS: [Proof; 3] = [Proof::SignOn, Proof::Credential, Proof::Password];
+const MAIN_ORIGINS: [Proof; 3] = [Proof::SignOn, Proof::Credential, Proof::Password];
 
 /// Returns the index of a proof's table, and the heading of its column.
 fn column(proof: Proof) -> (usize, &'static str) {
@@ -33,9 +33,44 @@ pub(super) fn is_origin(proof: Proof) -> bool {
     }
 }
 
-pub(super) fn all_origins() -> Vec<Proof> {
-    let all = Proof::ALL.iter().copied();
-    all.filter(|proof| is_origin(*proof)).collect()
+/// The origins from which the users of a run open their addresses.
+#[derive(Clone, Copy)]
+pub(super) enum Origins {
+    Main,
+    /// For each user, those on which its way has a rule of its own, and one in turn.
+    Sample,
+    All,
+}
+
+impl Origins {
+    pub(super) fn of_user(self, number: u16, way: Way) -> Vec<Proof> {
+        let mut origins = Proof::ALL.to_vec();
+        origins.retain(|proof| is_origin(*proof));
+        let in_turn = origins[usize::from(number) % origins.len()];
+        origins.retain(|origin| match self {
+            Self::Main => MAIN_ORIGINS.contains(origin),
+            Self::Sample => *origin == in_turn || has_own_rule(way, *origin),
+            Self::All => true,
+        });
+        origins
+    }
+}
+
+/// The page shows the cells of a sign-on, and [`Table::cell`] has the exceptions. A password also counts where
+/// the way changes it, or ends a device that could log in with it again.
+fn has_own_rule(way: Way, origin: Proof) -> bool {
+    match way {
+        Way::Logout | Way::Expiry => true,
+        Way::ForcedLogout
+        | Way::Ban
+        | Way::PasswordReset
+        | Way::PasswordChange
+        | Way::Deletion
+        | Way::Removal
+        | Way::RemovalByAddress
+        | Way::RemovalAtStandby => matches!(origin, Proof::SignOn | Proof::Password),
+        Way::Unlinking | Way::BackChannel | Way::Disabling | Way::LostClaim => origin == Proof::SignOn,
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
