@@ -58,17 +58,13 @@ async fn full_rewinds_from_every_phase_to_every_earlier_one() {
 
 #[tim_macros::scenario]
 async fn corrected_dsn_loses_nothing() {
-    check_seeds(
-        generator::short_history_with_mistakes,
-        seeds_or(&coverage::SEEDS[..1]),
-    )
-    .await;
+    check_seeds(generator::history_with_mistakes, seeds_or(&coverage::SEEDS[..1])).await;
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn corrected_dsn_loses_nothing_in_any_phase() {
-    check_seeds(generator::history_with_mistakes, seeds_or(coverage::SEEDS)).await;
+async fn corrected_dsn_loses_nothing_in_the_other_phases() {
+    check_seeds(generator::history_with_mistakes, coverage::SEEDS[1..].to_vec()).await;
 }
 
 #[tim_macros::scenario]

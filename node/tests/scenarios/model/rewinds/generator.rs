@@ -197,16 +197,6 @@ pub(super) fn history_with_mistakes(seed: u64) -> (Placement, Vec<Event>) {
     (generator.world.placement, generator.events)
 }
 
-/// Returns a [`history_with_mistakes`] without its last episode. The end of a run replaces the audit before
-/// that.
-pub(super) fn short_history_with_mistakes(seed: u64) -> (Placement, Vec<Event>) {
-    let (placement, mut events) = history_with_mistakes(seed);
-    let mut audits = (0..events.len()).filter(|index| events[*index] == Event::Audit);
-    let length = audits.nth(EPISODES - 2).unwrap();
-    events.truncate(length);
-    (placement, events)
-}
-
 struct Generator {
     random: StdRng,
     actions: generator::Generator,
