@@ -11,7 +11,7 @@ mod several_clusters;
 mod tenants;
 
 use crate::common::{Place, WAIT_TIMEOUT, await_that, ensure_node_program};
-use extracted::Extracted;
+use extracted::{Extracted, outer_and_inner};
 use serde_json::json;
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
@@ -153,11 +153,29 @@ fn released_data_directory_starts_and_serves_its_content() {
     }
 }
 
+/// Every backup is verified and restored. Only the oldest and the newest are also served.
 #[test]
 #[ignore = "starts processes"]
 fn released_backup_restores_and_serves_its_content() {
     ensure_node_program();
-    for release in fixture::releases_from(3).unwrap() {
+    let (outer, inner) = outer_and_inner(fixture::releases_from(3).unwrap());
+    for release in outer {
+        serve_and_check(&release, true);
+    }
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    for release in inner {
+        let extracted = Extracted::new(&release, "sqlite");
+        write_manifest(&extracted.place, &runtime.block_on(serve_webhook(Arc::default())));
+        restore(&extracted);
+    }
+}
+
+#[test]
+#[ignore = "starts processes"]
+fn full_backups_of_the_other_releases_serve_their_content() {
+    ensure_node_program();
+    let (_, inner) = outer_and_inner(fixture::releases_from(3).unwrap());
+    for release in inner {
         serve_and_check(&release, true);
     }
 }

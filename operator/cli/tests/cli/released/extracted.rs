@@ -13,6 +13,15 @@ pub(super) fn releases_with_messenger() -> Vec<PathBuf> {
     fixture::releases_from(2).unwrap()
 }
 
+/// Separates the releases at the lowest and the highest feature level from those between.
+pub(super) fn outer_and_inner(releases: Vec<PathBuf>) -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let levels = Vec::from_iter(releases.iter().map(|release| fixture::level(release)));
+    let ends = [levels.iter().min().copied(), levels.iter().max().copied()];
+    releases
+        .into_iter()
+        .partition(|release| ends.contains(&Some(fixture::level(release))))
+}
+
 pub(super) struct Extracted {
     pub(super) place: Place,
     pub(super) facts: HashMap<String, String>,
