@@ -56,8 +56,8 @@ impl Origins {
     }
 }
 
-/// The page shows the cells of a sign-on, and [`Table::cell`] has the exceptions. A password also counts where
-/// the way changes it, or ends a device that could log in with it again.
+/// The page shows the cells of a sign-on, and [`Table::cell`] has the exceptions. A password also counts
+/// where the way affects the owner's own login with it.
 fn has_own_rule(way: Way, origin: Proof) -> bool {
     match way {
         Way::Logout | Way::Expiry => true,
