@@ -204,6 +204,9 @@ pub struct Telemetry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512), regex(pattern = r"^(https?://.+)?$"))]
     pub otlp_endpoint: Option<String>,
+    /// Whether the operator has taken the endpoint from its chart. It is never stored.
+    #[serde(skip)]
+    pub is_inherited: bool,
 }
 
 impl Telemetry {

@@ -163,6 +163,10 @@ fn restarting_settings(
         "telemetry": telemetry,
         "restart": restart,
     });
+    // Otherwise one upgrade of the chart would restart every cluster at once.
+    if telemetry.is_inherited {
+        settings["telemetry"] = json!({});
+    }
     // Absent by default, so that existing clusters keep their revision.
     let proxies = crate::exposure::proxies(cluster);
     if !proxies.is_empty() {

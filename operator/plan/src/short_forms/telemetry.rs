@@ -12,5 +12,6 @@ pub(super) fn expand(cluster: &mut TimCluster, platform: &Platform) {
     let has_variables = json!(spec.pod).to_string().contains("OTEL_EXPORTER_OTLP_");
     if spec.telemetry.otlp_endpoint.is_none() && !has_variables {
         spec.telemetry.otlp_endpoint.clone_from(&platform.otlp_endpoint);
+        spec.telemetry.is_inherited = platform.otlp_endpoint.is_some();
     }
 }

@@ -12,6 +12,7 @@ use tim_crds::{
     labels,
 };
 use tim_plan::{
+    intent::Intent,
     managed::{Found, Inventory, authority, companions, objects, placeholders},
     objects::{DatabaseSecrets, SecretData},
     platform::Platform,
@@ -308,6 +309,15 @@ fn nodes_export_to_the_platform_unless_their_cluster_chooses_otherwise() {
     ] {
         assert_eq!(expanded(spec).spec.telemetry.otlp_endpoint.as_deref(), expected);
     }
+}
+
+#[test]
+fn only_the_clusters_own_endpoint_restarts_its_nodes() {
+    let revision = |cluster: &TimCluster| Intent::new(cluster, "tim:1", &BTreeMap::new()).revision;
+    let written = TimCluster::new("chat", from_value(json!({})).unwrap());
+    assert_eq!(revision(&expanded(json!({}))), revision(&written));
+    let own = expanded(json!({"telemetry": {"otlpEndpoint": "http://platform:4317"}}));
+    assert_ne!(revision(&own), revision(&written));
 }
 
 #[test]
