@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 use tim_crds::{TimCluster, TimClusterSpec};
 
 use crate::platform::Platform;
+pub(crate) use host::address;
 pub use host::{certificate_host, url};
 pub use object_storage::{ID_KEY, id_to_record, object_storage_id, with_recorded_id};
 

@@ -13,7 +13,7 @@ use super::{Source, meta::cluster_metadata, paths, pod::SECRET_MODE};
 use crate::{
     action::SecretKind,
     federation::{SETTINGS_FILE, client_url},
-    names,
+    names, short_forms,
     trust::FEDERATION_KEY_FILE,
 };
 
@@ -45,10 +45,12 @@ pub(super) fn default_addresses(
     // Users at other sites cannot resolve a Service's name.
     let client = address(names::client_service(name), ListenerName::Client)
         .filter(|_| !is_exposed || type_of(ListenerName::Client) == ServiceType::LoadBalancer);
+    // The listener's certificate has the host's name, and not the load balancer's.
+    let of_host = short_forms::address(cluster).map(|(host, port)| format!("wss://{host}:{port}/tim"));
     Advertise {
         border: address(names::border_service(name), ListenerName::Border),
         directory: address(names::directory_service(name), ListenerName::Directory),
-        client_url: client.map(|address| client_url(cluster, &address)),
+        client_url: of_host.or_else(|| client.map(|address| client_url(cluster, &address))),
     }
 }
 

@@ -55,14 +55,20 @@ pub fn certificate_host(cluster: &TimCluster) -> Option<&str> {
     (secret.name == certificate_name(cluster)).then_some(host)
 }
 
-/// Returns `status.url` of an expanded cluster.
-pub fn url(cluster: &TimCluster) -> Option<String> {
+/// Returns the host and port at which clients reach an expanded cluster.
+pub(crate) fn address(cluster: &TimCluster) -> Option<(&str, u16)> {
     let host = cluster.spec.host.as_deref()?;
     let client = cluster.spec.listener(ListenerName::Client);
     let port = match client.service.type_ {
         ServiceType::NodePort => client.service.node_port?,
         _ => client.port,
     };
+    Some((host, port))
+}
+
+/// Returns `status.url` of an expanded cluster.
+pub fn url(cluster: &TimCluster) -> Option<String> {
+    let (host, port) = address(cluster)?;
     Some(match port {
         HTTPS_PORT => format!("https://{host}"),
         port => format!("https://{host}:{port}"),

@@ -15,6 +15,8 @@ use tim_plan::{
     intent::Intent,
     objects::{Desired, desired},
     plan,
+    platform::Platform,
+    short_forms::expand,
 };
 
 use crate::model::{Model, planned_condition};
@@ -144,6 +146,19 @@ fn nodes_get_the_key_the_ports_and_their_neighbours_addresses() -> anyhow::Resul
             json!({"ports": [{"port": port, "protocol": "TCP"}]})
         );
     }
+    Ok(())
+}
+
+#[test]
+fn clients_fail_over_to_the_name_in_the_certificate() -> anyhow::Result<()> {
+    let written = cluster(
+        "chat",
+        json!({"host": "chat.example.com", "federation": {"network": "example"}}),
+    )?;
+    let spec = json!(expand(&written, &Platform::default()).spec);
+    let (made, _) = objects(spec, &[("chat", "192.0.2.1")], &[])?;
+    let advertised = file(&made, "federation.toml")?.federation.advertise;
+    assert_eq!(advertised.client_url, "wss://chat.example.com:443/tim");
     Ok(())
 }
 
