@@ -4,6 +4,8 @@ resources:
 - {group: postgresql.cnpg.io, resource: clusters}
 dsnSecret: {suffix: -app, key: uri}
 caSecret: {suffix: -ca, key: ca.crt}
+# Named, because the Secrets exist before the Cluster has any condition.
+readyCondition: Ready
 template:
   apiVersion: postgresql.cnpg.io/v1
   kind: Cluster

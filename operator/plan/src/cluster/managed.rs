@@ -319,6 +319,10 @@ impl<'a> Facts<'a> {
         if kind.is_some() {
             return self.inventory.kind_problem(kind).cloned();
         }
+        // An unusable class leaves the template unset, which must not mean evaluation databases.
+        if self.spec.class.is_some() && self.inventory.problem.is_some() {
+            return self.inventory.problem.clone();
+        }
         // Following this edit would move production data to evaluation databases.
         let mut databases = self.inventory.ledger.databases.iter();
         let in_use = databases.find(|database| {
