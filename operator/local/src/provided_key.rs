@@ -8,6 +8,9 @@ use tim_catalogue::Report;
 use tim_crds::TimCluster;
 use tim_plan::provided_key::{check_continues, read};
 
+/// A condition has no room for a separate remedy, and the catalogue's is for Kubernetes.
+const FIRST_START: &str = "remove that field to get a generated key, or pass a second manifest with the Secret and a key from: openssl rand -base64 32";
+
 /// Returns why the Secret cannot be used. A key that the file already has is never replaced or removed.
 pub(crate) fn write(
     store: &ObjectStore,
@@ -24,7 +27,13 @@ pub(crate) fn write(
     if let Ok(key) = &checked {
         write_if_changed(&directory.storage_key(), key, Readers::Owner)?;
     }
-    Ok(checked.err())
+    Ok(checked.err().map(|report| {
+        if secret.is_none() && used.is_empty() {
+            Report::new(report.cause(), format!("{}; {FIRST_START}", report.observed()))
+        } else {
+            report
+        }
+    }))
 }
 
 #[cfg(test)]
@@ -46,7 +55,7 @@ mod tests {
                 .unwrap()
                 .map(|report| report.to_string())
         };
-        assert!(problem().unwrap().contains("does not exist"));
+        assert!(problem().unwrap().contains("does not exist; remove that field"));
         let [first, second] = ["A", "E"].map(|digit| format!("{}=\n", digit.repeat(43)));
         let both = format!("{first}{second}");
         for (ring, refusal, file) in [
