@@ -54,12 +54,17 @@ async fn full_chart_grants_exactly_the_permissions_used() -> anyhow::Result<()> 
     }));
     // The scenario of the templates checks these.
     used.retain(|(group, ..)| group != TEMPLATE_GROUP);
-    // The chart's values add the rules for these, and no request was refused.
-    used.retain(|(group, ..)| group != "cert-manager.io" && group != "postgresql.cnpg.io");
+    // A class gets the verbs of a template with `delete: true`, and the same code uses them.
+    used.retain(|(group, ..)| group != "postgresql.cnpg.io");
     for (group, resource, verb) in ASKED_BY_ADMISSION {
         used.insert((group.to_owned(), resource.to_owned(), verb.to_owned()));
     }
-    let all = rules.clusters.iter().chain(&rules.zones).chain(&rules.lease);
+    let all = rules
+        .clusters
+        .iter()
+        .chain(&rules.certificates)
+        .chain(&rules.zones)
+        .chain(&rules.lease);
     let differences = differences(&granted(all), &used);
     anyhow::ensure!(
         differences.is_empty(),

@@ -137,6 +137,13 @@ async fn restore(sandbox: &Sandbox, laptop: &Path, manifest: &Value, number: i64
     client
         .upload(&own, "later", "text/plain", FILE.len() as u64, FILE)
         .await?;
+
+    // Otherwise cert-manager would keep renewing it.
+    cluster.patch(json!({"host": null})).await?;
+    let certificate = "certificates.cert-manager.io/chat-host-tls";
+    sandbox
+        .kubectl(&["wait", "--for=delete", certificate, NO_TIMEOUT])
+        .await?;
     Ok(())
 }
 
