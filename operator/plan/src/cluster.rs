@@ -132,7 +132,12 @@ fn plan_with(observed: &Observed, obstacle: Option<Problem>) -> Plan {
     } else if intent.paused || crate::adoption::other_cluster_id(observed).is_some() {
         Vec::new()
     } else if work.managed.is_founding {
-        work.managed.actions.drain(..).map(Action::Database).collect()
+        // The certificate needs no database, and may take as long as the first one.
+        let mut actions = Vec::new();
+        objects(observed, &intent, &mut actions);
+        actions.retain(|action| matches!(action, Action::ApplyObject(id) if id.kind == "Certificate"));
+        actions.extend(work.managed.actions.drain(..).map(Action::Database));
+        actions
     } else {
         wanted(observed, &intent, &problems, &mut work)
     };

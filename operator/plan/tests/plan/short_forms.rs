@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use tim_crds::{TimCluster, cluster::ListenerName};
 use tim_plan::{
-    Observed,
+    Action, Observed,
     action::ObjectId,
     objects::desired,
     observed::{Certificate, ListenerCertificate},
@@ -228,6 +228,12 @@ fn status_names_what_the_host_lacks() {
         json!({"secretName": "chat-host-tls", "dnsNames": [HOST], "issuerRef": issuer_ref})
     );
     observed.desired = made.hashes();
+    // It is requested while the first database is still being created.
+    let mut founding = observed.clone();
+    founding.cluster.spec.managed_databases = serde_json::from_value(json!({"count": 1})).unwrap();
+    let request = Action::ApplyObject(ObjectId::new("Certificate", "chat-host-tls"));
+    assert!(tim_plan::plan(&founding).actions.contains(&request));
+
     observed.kubernetes.host.certificate_message = Some("rate limited".to_owned());
     let waiting = message(&observed);
     assert!(
