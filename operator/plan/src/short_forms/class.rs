@@ -59,7 +59,7 @@ pub fn grants(cluster: &TimCluster, platform: &Platform, kind: &ObjectKind) -> b
     };
     let mut classes = platform.database_classes.values();
     classes.any(|class| has_kind(&class.template) || class.companions.iter().any(has_kind))
-        && !cluster.spec.managed_databases.as_ref().is_some_and(is_authored)
+        && !cluster.spec.managed_databases.as_deref().is_some_and(is_authored)
 }
 
 /// Returns the cluster's class, with the cluster's values in place of the placeholders.
