@@ -553,7 +553,7 @@ spec:
                   s3:
                     description: |-
                       Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups
-                      where they are.
+                      where they are. Defaults to `objectStorage`.
                     properties:
                       bucket:
                         description: Name of an existing bucket.
@@ -632,7 +632,7 @@ spec:
                   schedule:
                     description: |-
                       Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,
-                      backups are taken only on request.
+                      backups are taken nightly with `objectStorage`, and otherwise only on request.
                     maxLength: 128
                     pattern: ^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$
                     type: string
@@ -651,8 +651,6 @@ spec:
                     maximum: 8760
                     minimum: 0
                     type: integer
-                required:
-                - s3
                 type: object
                 x-kubernetes-validations:
                 - message: TIM-C102 backup.schedule needs backup.retention, or erased
@@ -1165,6 +1163,13 @@ spec:
                 - message: 'TIM-C104 federation.network cannot be changed: addresses
                     and messages are signed for it. try: a new TimCluster'
                   rule: self.network == oldSelf.network
+              host:
+                description: |-
+                  Public DNS name. Short for a client listener on port 443, with a LoadBalancer and a certificate from
+                  the operator's issuer. Skipped by `tim up`.
+                maxLength: 253
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)+$
+                type: string
               httpRoute:
                 description: Creates a Gateway API HTTPRoute for the client Service.
                   Ignored by `tim up`.
@@ -1493,6 +1498,23 @@ spec:
                 description: Databases that the operator creates and retires, in addition
                   to `databases`. Implies Balanced mode.
                 properties:
+                  caSecret:
+                    description: The Secret with the CA by which nodes verify each
+                      database.
+                    properties:
+                      key:
+                        description: Key in the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      suffix:
+                        description: Follows the object's name.
+                        maxLength: 63
+                        pattern: ^([-.a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - key
+                    type: object
                   capacity:
                     description: |-
                       The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is
@@ -1500,7 +1522,35 @@ spec:
                     maxLength: 16
                     pattern: ^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$
                     type: string
+                  class:
+                    description: A template of the operator's chart, such as cloudnative-pg.
+                    maxLength: 63
+                    pattern: ^[a-z0-9][-a-z0-9]*$
+                    type: string
+                  companions:
+                    description: Further objects for each database. `$(TIM_DATABASE)`
+                      stands for the name of its object.
+                    items:
+                      properties:
+                        apiVersion:
+                          description: API group and version.
+                          maxLength: 320
+                          pattern: ^[-.a-z0-9]+/[a-z0-9]+$
+                          type: string
+                        kind:
+                          description: Kind.
+                          maxLength: 63
+                          pattern: ^[A-Z][A-Za-z0-9]*$
+                          type: string
+                      required:
+                      - apiVersion
+                      - kind
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 8
+                    type: array
                   count:
+                    default: 1
                     description: Number of databases. Lowering it empties and retires
                       the newest ones.
                     maximum: 64
@@ -1529,6 +1579,23 @@ spec:
                     maximum: 64
                     minimum: 1
                     type: integer
+                  podOverlay:
+                    description: Like `pod.overlay`, for evaluation databases. The
+                      container is named `postgresql`.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  readyCondition:
+                    description: The condition of the template's object that updates
+                      and moves wait for. Defaults to Ready, if present.
+                    maxLength: 316
+                    minLength: 1
+                    type: string
+                  size:
+                    description: The volume of each database of the class, such as
+                      50Gi. `capacity` defaults to 70 % of it.
+                    maxLength: 16
+                    pattern: ^[1-9][0-9]{0,4}(Mi|Gi|Ti)$
+                    type: string
                   template:
                     description: |-
                       The object to create for each database, such as a CloudNativePG Cluster. The chart value
@@ -1559,18 +1626,32 @@ spec:
                     - Retain
                     - Delete
                     type: string
-                required:
-                - count
                 type: object
                 x-kubernetes-validations:
+                - message: TIM-C102 managedDatabases.podOverlay has no effect with
+                    template
+                  rule: '!has(self.podOverlay) || !has(self.template) && !has(self.class)'
+                - message: TIM-C102 managedDatabases.readyCondition has no effect
+                    without template
+                  rule: '!has(self.readyCondition) || has(self.template) || has(self.class)'
                 - message: TIM-C102 managedDatabases.maxCount must be at least count
                   rule: '!has(self.maxCount) || self.maxCount >= self.count'
                 - message: TIM-C102 managedDatabases.maxCount has no effect without
                     capacity, which decides when a database is added
-                  rule: '!has(self.maxCount) || has(self.capacity)'
+                  rule: '!has(self.maxCount) || has(self.capacity) || has(self.size)'
+                - message: TIM-C102 managedDatabases.class and size go together, and
+                    exclude template
+                  rule: has(self.class) == has(self.size) && !(has(self.class) &&
+                    has(self.template))
+                - message: TIM-C102 managedDatabases.companions has no effect without
+                    template
+                  rule: '!has(self.companions) || has(self.template)'
+                - message: TIM-C102 managedDatabases.caSecret has no effect without
+                    template
+                  rule: '!has(self.caSecret) || has(self.template) || has(self.class)'
                 - message: TIM-C102 managedDatabases.dsnSecret has no effect without
                     template
-                  rule: '!has(self.dsnSecret) || has(self.template)'
+                  rule: '!has(self.dsnSecret) || has(self.template) || has(self.class)'
               networkPolicy:
                 default:
                   enabled: false
@@ -1691,6 +1772,84 @@ spec:
                     enabled: true'
                   rule: self.enabled || !has(self.adminFrom) || size(self.adminFrom)
                     == 0
+              objectStorage:
+                description: |-
+                  One bucket for attachments and for nightly incremental backups, which are kept for 7 days. Short for
+                  `attachments` and `backup`, whose fields override it. Skipped by `tim up`.
+                properties:
+                  bucket:
+                    description: Name of an existing bucket.
+                    maxLength: 255
+                    minLength: 1
+                    pattern: ^[^/]*$
+                    type: string
+                  checksum:
+                    description: Checksum of uploads to a bucket.
+                    enum:
+                    - None
+                    - SHA256
+                    type: string
+                  credentials:
+                    description: Source of the credentials for a bucket.
+                    enum:
+                    - Static
+                    - WebIdentity
+                    - Container
+                    - Instance
+                    type: string
+                  credentialsSecretRef:
+                    description: |-
+                      Secret that contains the access keys, for Static credentials. Nodes reload its content without a
+                      restart.
+                    properties:
+                      accessKeyIdKey:
+                        default: AWS_ACCESS_KEY_ID
+                        description: Key in the Secret that holds the access key ID.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the Secret.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      secretAccessKeyKey:
+                        default: AWS_SECRET_ACCESS_KEY
+                        description: Key in the Secret that holds the secret access
+                          key.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  endpoint:
+                    description: '`https://` or `http://` URL of an S3-compatible
+                      server. Omit it for AWS.'
+                    maxLength: 300
+                    pattern: ^(https?://.+)?$
+                    type: string
+                  prefix:
+                    description: Prefix of all object names.
+                    maxLength: 512
+                    type: string
+                  region:
+                    description: Region of the bucket. If omitted, `us-east-1`.
+                    maxLength: 63
+                    type: string
+                  virtualHostedStyle:
+                    description: |-
+                      Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require
+                      this.
+                    type: boolean
+                required:
+                - bucket
+                type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C102 s3: credentialsSecretRef is required with Static
+                    credentials, and not allowed with the others'
+                  rule: has(self.credentialsSecretRef) == (!has(self.credentials)
+                    || self.credentials == 'Static')
               partitioning:
                 description: Assignment of slots to databases.
                 properties:
@@ -1868,8 +2027,8 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   platformAssignsIds:
-                    description: Omits the default `fsGroup` (65532), for platforms
-                      that assign user and group IDs, such as OpenShift.
+                    description: Omits the default user and group IDs of all pods,
+                      for platforms that assign them, such as OpenShift.
                     type: boolean
                   resources:
                     description: |-
@@ -2014,13 +2173,22 @@ spec:
                   key must exist. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`.
                 properties:
                   backupName:
-                    description: Name of the backup under the bucket's prefix, as
-                      in `status.backupName` of its TimBackup.
+                    description: |-
+                      Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup. If omitted,
+                      the newest whole backup.
                     maxLength: 253
                     pattern: ^[-A-Za-z0-9_][-A-Za-z0-9_.]*$
                     type: string
+                  from:
+                    description: |-
+                      The cluster whose backups are in `objectStorage`, as NAMESPACE.NAME or its `clusterId`. If several
+                      clusters had that name, add a slash and the `status.objectStorageId` of one.
+                    maxLength: 128
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?(/[0-9a-f]+)?$
+                    type: string
                   s3:
                     description: Bucket that holds the backup. Read access is enough.
+                      Defaults to `objectStorage`.
                     properties:
                       bucket:
                         description: Name of an existing bucket.
@@ -2103,10 +2271,11 @@ spec:
                     - Attachments
                     - All
                     type: string
-                required:
-                - backupName
-                - s3
                 type: object
+                x-kubernetes-validations:
+                - message: 'TIM-C102 restore.backupName needs the ID in from. try:
+                    from: NAMESPACE.NAME/ID, as in the backup''s place'
+                  rule: '!has(self.from) || !has(self.backupName) || self.from.contains(''/'')'
               rollout:
                 description: The pace of rolling updates. By default, each node follows
                   as soon as the previous one is ready.
@@ -2266,8 +2435,8 @@ spec:
                 properties:
                   otlpEndpoint:
                     description: |-
-                      OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without
-                      them, export is disabled.
+                      OTLP endpoint, such as `http://collector:4317`. Defaults to the pod's OTEL_* variables, or else the
+                      chart's endpoint, which "" turns off.
                     maxLength: 512
                     pattern: ^(https?://.+)?$
                     type: string
@@ -2318,10 +2487,10 @@ spec:
                 (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))'
             - message: 'TIM-C102 databases: a spare never comes into use unless another
                 database has a capacity'
-              rule: has(self.managedDatabases) && has(self.managedDatabases.capacity)
-                || !has(self.databases) || !self.databases.exists(d, has(d.spare)
-                && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare)
-                && d.spare))
+              rule: has(self.managedDatabases) && (has(self.managedDatabases.capacity)
+                || has(self.managedDatabases.size)) || !has(self.databases) || !self.databases.exists(d,
+                has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity)
+                && !(has(d.spare) && d.spare))
             - message: 'TIM-C102 managedDatabases implies Balanced mode. try: remove
                 partitioning.mode and partitioning.layout'
               rule: '!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode)
@@ -2367,6 +2536,19 @@ spec:
                 own'
               rule: '!has(self.federation) || self.listeners.exists(l, l.name == ''directory'')
                 || self.listeners.all(l, l.port != 5085)'
+            - message: TIM-C102 host cannot be combined with ingress or httpRoute,
+                which name their own hosts
+              rule: '!has(self.host) || !has(self.ingress) && !has(self.httpRoute)'
+            - message: 'TIM-C102 listeners: with host, port 443 is the default of
+                the client listener. try: another port'
+              rule: '!has(self.host) || self.listeners.all(l, l.name == ''client''
+                || l.port != 443)'
+            - message: 'TIM-C102 backup needs a bucket. try: objectStorage, or backup.s3'
+              rule: '!has(self.backup) || has(self.backup.s3) || has(self.objectStorage)'
+            - message: 'TIM-C102 restore needs a bucket. try: restore.from with objectStorage,
+                or restore.s3'
+              rule: '!has(self.restore) || has(self.restore.s3) || has(self.restore.from)
+                && has(self.objectStorage)'
             - message: 'TIM-C102 federation cannot be combined with dataCenter. try:
                 separate TimClusters, with a standby host for each user'
               rule: '!has(self.federation) || !has(self.dataCenter)'
@@ -2724,6 +2906,9 @@ spec:
                       description: Its name in the partition map, `db-N`. Its object
                         is named `CLUSTER-db-N`.
                       type: string
+                    ready:
+                      description: Whether its object's ready condition is true.
+                      type: boolean
                     since:
                       description: When it entered that state.
                       format: date-time
@@ -2751,6 +2936,9 @@ spec:
                       - apiVersion
                       - kind
                       type: object
+                    volumeSize:
+                      description: Size of its volume, if known.
+                      type: string
                     weight:
                       description: 1 if it should hold data, and 0 if not. Unset while
                         the nodes need not open it.
@@ -2767,6 +2955,10 @@ spec:
                 description: 'Image used while `spec.image` is unset: the operator''s
                   default when the cluster was created.'
                 maxLength: 512
+                type: string
+              expansion:
+                description: The fields of the spec that its short forms change, as
+                  JSON. `kubectl tim expand` shows the result.
                 type: string
               federation:
                 description: The cluster's identity in its network. Set only with
@@ -2894,6 +3086,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              objectStorageId:
+                description: The ID in the cluster's prefixes in `spec.objectStorage`.
+                type: string
               observedGeneration:
                 description: Spec generation that this status reflects; -1 until the
                   operator has seen the cluster.
@@ -3123,6 +3318,10 @@ spec:
                 description: Number of nodes at the desired revision.
                 format: int32
                 type: integer
+              url:
+                description: The address that `spec.host` gives clients. The condition
+                  `HostReady` reports what it lacks.
+                type: string
               version:
                 description: Version running on all nodes. Changes after the last
                   node is updated.
@@ -3177,8 +3376,12 @@ spec:
         - fieldPath: .spec.restore
           message: 'TIM-C104 restore applies only to a new cluster. try: a new TimCluster
             with empty databases'
-          rule: '!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName
-            == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))'
+          rule: '!has(self.spec.restore) || has(oldSelf.spec.restore) && ((has(self.spec.restore.backupName)
+            ? has(oldSelf.spec.restore.backupName) && self.spec.restore.backupName
+            == oldSelf.spec.restore.backupName : !has(oldSelf.spec.restore.backupName))
+            && (has(self.spec.restore.from) ? has(oldSelf.spec.restore.from) && self.spec.restore.from
+            == oldSelf.spec.restore.from : !has(oldSelf.spec.restore.from)) || !has(oldSelf.status)
+            || !has(oldSelf.status.restoredFrom))'
         - fieldPath: .spec.restore
           message: 'TIM-C104 restore cannot be removed before it is complete, or the
             cluster would start empty. try: correct it, or delete the TimCluster'
@@ -3876,6 +4079,26 @@ rules:
   - create
   - patch
 - apiGroups:
+  - postgresql.cnpg.io
+  resources:
+  - clusters
+  verbs:
+  - get
+  - list
+  - create
+  - patch
+  - delete
+- apiGroups:
+  - postgresql.cnpg.io
+  resources:
+  - scheduledbackups
+  verbs:
+  - get
+  - list
+  - create
+  - patch
+  - delete
+- apiGroups:
   - ""
   resources:
   - nodes
@@ -4006,6 +4229,9 @@ spec:
           value: info
         - name: TIM_OPERATOR_CONCURRENCY
           value: "16"
+        - name: TIM_OPERATOR_PLATFORM
+          value: '{"databaseClasses":{"cloudnative-pg":{"caSecret":{"key":"ca.crt","suffix":"-ca"},"dsnSecret":{"key":"uri","suffix":"-app"},"readyCondition":"Ready","template":{"apiVersion":"postgresql.cnpg.io/v1","kind":"Cluster","spec":{"inheritedMetadata":{"labels":{"timcluster.io/volume-of":"$(TIM_DATABASE)"}},"instances":3,"postgresql":{"parameters":{"max_connections":"300","shared_buffers":"256MB"},"synchronous":{"failoverQuorum":true,"method":"any","number":1}},"resources":{"requests":{"cpu":"500m","memory":"1Gi"}},"storage":{"size":"$(TIM_SIZE)","storageClass":"$(TIM_STORAGE_CLASS)"}}}},"cloudnative-pg-archive":{"caSecret":{"key":"ca.crt","suffix":"-ca"},"companions":[{"apiVersion":"postgresql.cnpg.io/v1","kind":"ScheduledBackup","spec":{"backupOwnerReference":"self","cluster":{"name":"$(TIM_DATABASE)"},"immediate":true,"schedule":"0
+            0 2 * * *"}}],"dsnSecret":{"key":"uri","suffix":"-app"},"readyCondition":"Ready","template":{"apiVersion":"postgresql.cnpg.io/v1","kind":"Cluster","spec":{"backup":{"barmanObjectStore":{"data":{"compression":"gzip"},"destinationPath":"s3://$(TIM_S3_PATH)/databases","endpointURL":"$(TIM_S3_ENDPOINT)","s3Credentials":{"accessKeyId":{"key":"$(TIM_S3_ID_KEY)","name":"$(TIM_S3_SECRET)"},"secretAccessKey":{"key":"$(TIM_S3_SECRET_KEY)","name":"$(TIM_S3_SECRET)"}},"serverName":"$(TIM_DATABASE)-$(TIM_DATABASE_ID)","wal":{"compression":"gzip"}},"retentionPolicy":"7d"},"env":[{"name":"AWS_DEFAULT_REGION","value":"$(TIM_S3_REGION)"}],"inheritedMetadata":{"labels":{"timcluster.io/volume-of":"$(TIM_DATABASE)"}},"instances":3,"postgresql":{"parameters":{"max_connections":"300","shared_buffers":"256MB"},"synchronous":{"failoverQuorum":true,"method":"any","number":1}},"resources":{"requests":{"cpu":"500m","memory":"1Gi"}},"storage":{"size":"$(TIM_SIZE)","storageClass":"$(TIM_STORAGE_CLASS)"}}}}}}'
         image: timcluster/tim-operator:0.9.0
         imagePullPolicy: IfNotPresent
         livenessProbe:

@@ -40,7 +40,7 @@ spec:
                 properties:
                   retention: {description: "Deletes old scheduled backups. Required with a new schedule.", properties: {keepDays: {description: "Also keeps every backup that is younger than this many days.", maximum: 3650.0, minimum: 1.0, type: integer}, keepLast: {description: "Keeps this many of the newest backups, whatever their age.", maximum: 1000.0, minimum: 1.0, type: integer}}, required: [keepLast], type: object}
                   s3:
-                    description: "Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups\nwhere they are."
+                    description: "Bucket that receives the backups. A change triggers a rolling restart and leaves existing backups\nwhere they are. Defaults to `objectStorage`."
                     properties:
                       bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
@@ -53,10 +53,9 @@ spec:
                     required: [bucket]
                     type: object
                     x-kubernetes-validations: [{message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}]
-                  schedule: {description: "Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,\nbackups are taken only on request.", maxLength: 128, pattern: "^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$", type: string}
+                  schedule: {description: "Cron expression in UTC: five fields, or `@hourly`, `@daily`, `@weekly` or `@monthly`. If omitted,\nbackups are taken nightly with `objectStorage`, and otherwise only on request.", maxLength: 128, pattern: "^(@(hourly|daily|weekly|monthly)|[-0-9A-Za-z*/,#]+( +[-0-9A-Za-z*/,#]+){4})$", type: string}
                   timeoutSeconds: {default: 21600, description: "Seconds after its creation at which an unfinished TimBackup fails, and after which a scheduled backup\nis overdue.", maximum: 604800.0, minimum: 60.0, type: integer}
                   verifyIntervalHours: {description: "Hours between verifications, in which a node reads all of the newest backup. The default is 168, and 0\ndisables them.", maximum: 8760.0, minimum: 0.0, type: integer}
-                required: [s3]
                 type: object
                 x-kubernetes-validations: [{message: "TIM-C102 backup.schedule needs backup.retention, or erased data stays in the backups for ever", optionalOldSelf: true, rule: "!has(self.schedule) || has(self.retention) || oldSelf.hasValue() && has(oldSelf.value().schedule) && !has(oldSelf.value().retention)"}]
               calls: {description: "The TURN server for voice and video calls. Without one, calls need a direct path between the devices.\nA change triggers a rolling restart.", properties: {turn: {description: "Relays the calls that find no direct path. Nodes issue its credentials; the operator does not deploy\nit.", properties: {secretRef: {description: "Secret that contains the shared secret. Nodes reload its content without a restart.", properties: {key: {default: secret, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}, urls: {description: "URLs at which clients reach it, such as `turn:turn.example.org:3478`.", items: {type: string}, maxItems: 8, minItems: 1, type: array}}, required: [secretRef, urls], type: object}}, type: object}
@@ -136,6 +135,7 @@ spec:
                 required: [network]
                 type: object
                 x-kubernetes-validations: [{message: "TIM-C104 federation.network cannot be changed: addresses and messages are signed for it. try: a new TimCluster", rule: "self.network == oldSelf.network"}]
+              host: {description: "Public DNS name. Short for a client listener on port 443, with a LoadBalancer and a certificate from\nthe operator's issuer. Skipped by `tim up`.", maxLength: 253, pattern: "^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)+$", type: string}
               httpRoute:
                 description: "Creates a Gateway API HTTPRoute for the client Service. Ignored by `tim up`."
                 properties:
@@ -193,15 +193,28 @@ spec:
               managedDatabases:
                 description: "Databases that the operator creates and retires, in addition to `databases`. Implies Balanced mode."
                 properties:
+                  caSecret: {description: "The Secret with the CA by which nodes verify each database.", properties: {key: {description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, suffix: {description: "Follows the object's name.", maxLength: 63, pattern: "^([-.a-z0-9]*[a-z0-9])?$", type: string}}, required: [key], type: object}
                   capacity: {description: "The space of each database for its rows and indexes, such as 70Gi. Without a template, its volume is\ntwice as large, plus 256Mi, and the default follows from the volume.", maxLength: 16, pattern: "^[1-9][0-9]{0,5}([.][0-9]{1,3})?(Ki|Mi|Gi|Ti|k|M|G|T)$", type: string}
-                  count: {description: "Number of databases. Lowering it empties and retires the newest ones.", maximum: 64.0, minimum: 0.0, type: integer}
+                  class: {description: "A template of the operator's chart, such as cloudnative-pg.", maxLength: 63, pattern: "^[a-z0-9][-a-z0-9]*$", type: string}
+                  companions: {description: "Further objects for each database. `$(TIM_DATABASE)` stands for the name of its object.", items: {properties: {apiVersion: {description: "API group and version.", maxLength: 320, pattern: "^[-.a-z0-9]+/[a-z0-9]+$", type: string}, kind: {description: Kind., maxLength: 63, pattern: "^[A-Z][A-Za-z0-9]*$", type: string}}, required: [apiVersion, kind], type: object, x-kubernetes-preserve-unknown-fields: true}, maxItems: 8, type: array}
+                  count: {default: 1, description: "Number of databases. Lowering it empties and retires the newest ones.", maximum: 64.0, minimum: 0.0, type: integer}
                   dsnSecret: {description: "The Secret in which the template's controller publishes each DSN.", properties: {key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, suffix: {description: "The Secret's name is the object's name with this suffix.", maxLength: 63, pattern: "^([-.a-z0-9]*[a-z0-9])?$", type: string}}, type: object}
                   maxCount: {description: "Adds databases up to this number as the others near their `capacity`.", maximum: 64.0, minimum: 1.0, type: integer}
+                  podOverlay: {description: "Like `pod.overlay`, for evaluation databases. The container is named `postgresql`.", type: object, x-kubernetes-preserve-unknown-fields: true}
+                  readyCondition: {description: "The condition of the template's object that updates and moves wait for. Defaults to Ready, if present.", maxLength: 316, minLength: 1, type: string}
+                  size: {description: "The volume of each database of the class, such as 50Gi. `capacity` defaults to 70 % of it.", maxLength: 16, pattern: "^[1-9][0-9]{0,4}(Mi|Gi|Ti)$", type: string}
                   template: {description: "The object to create for each database, such as a CloudNativePG Cluster. The chart value\n`managedDatabases.resources` must allow its kind. If omitted, each database is one PostgreSQL pod, for\nevaluation only. `tim up` always uses SQLite files.", properties: {apiVersion: {description: "API group and version, such as postgresql.cnpg.io/v1.", maxLength: 320, pattern: "^[-.a-z0-9]+/[a-z0-9]+$", type: string}, kind: {description: "Kind. Changing it moves the data to new databases, and retires the old ones.", maxLength: 63, pattern: "^[A-Z][A-Za-z0-9]*$", type: string}}, required: [apiVersion, kind], type: object, x-kubernetes-preserve-unknown-fields: true}
                   whenRetired: {default: Retain, description: "With Delete, a retired database is deleted after 24 hours, and after a backup if `spec.backup` is set.", enum: [Retain, Delete], type: string}
-                required: [count]
                 type: object
-                x-kubernetes-validations: [{message: "TIM-C102 managedDatabases.maxCount must be at least count", rule: "!has(self.maxCount) || self.maxCount >= self.count"}, {message: "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added", rule: "!has(self.maxCount) || has(self.capacity)"}, {message: "TIM-C102 managedDatabases.dsnSecret has no effect without template", rule: "!has(self.dsnSecret) || has(self.template)"}]
+                x-kubernetes-validations:
+                - {message: "TIM-C102 managedDatabases.podOverlay has no effect with template", rule: "!has(self.podOverlay) || !has(self.template) && !has(self.class)"}
+                - {message: "TIM-C102 managedDatabases.readyCondition has no effect without template", rule: "!has(self.readyCondition) || has(self.template) || has(self.class)"}
+                - {message: "TIM-C102 managedDatabases.maxCount must be at least count", rule: "!has(self.maxCount) || self.maxCount >= self.count"}
+                - {message: "TIM-C102 managedDatabases.maxCount has no effect without capacity, which decides when a database is added", rule: "!has(self.maxCount) || has(self.capacity) || has(self.size)"}
+                - {message: "TIM-C102 managedDatabases.class and size go together, and exclude template", rule: "has(self.class) == has(self.size) && !(has(self.class) && has(self.template))"}
+                - {message: "TIM-C102 managedDatabases.companions has no effect without template", rule: "!has(self.companions) || has(self.template)"}
+                - {message: "TIM-C102 managedDatabases.caSecret has no effect without template", rule: "!has(self.caSecret) || has(self.template) || has(self.class)"}
+                - {message: "TIM-C102 managedDatabases.dsnSecret has no effect without template", rule: "!has(self.dsnSecret) || has(self.template) || has(self.class)"}
               networkPolicy:
                 default: {enabled: false}
                 description: "A NetworkPolicy for the nodes."
@@ -221,6 +234,20 @@ spec:
                   enabled: {default: false, description: "Creates the NetworkPolicy.", type: boolean}
                 type: object
                 x-kubernetes-validations: [{message: "TIM-C102 networkPolicy: clientFrom has no effect without enabled: true", rule: "self.enabled || !has(self.clientFrom) || size(self.clientFrom) == 0"}, {message: "TIM-C102 networkPolicy: adminFrom has no effect without enabled: true", rule: "self.enabled || !has(self.adminFrom) || size(self.adminFrom) == 0"}]
+              objectStorage:
+                description: "One bucket for attachments and for nightly incremental backups, which are kept for 7 days. Short for\n`attachments` and `backup`, whose fields override it. Skipped by `tim up`."
+                properties:
+                  bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
+                  checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
+                  credentials: {description: "Source of the credentials for a bucket.", enum: [Static, WebIdentity, Container, Instance], type: string}
+                  credentialsSecretRef: {description: "Secret that contains the access keys, for Static credentials. Nodes reload its content without a\nrestart.", properties: {accessKeyIdKey: {default: AWS_ACCESS_KEY_ID, description: "Key in the Secret that holds the access key ID.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}, secretAccessKeyKey: {default: AWS_SECRET_ACCESS_KEY, description: "Key in the Secret that holds the secret access key.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
+                  endpoint: {description: "`https://` or `http://` URL of an S3-compatible server. Omit it for AWS.", maxLength: 300, pattern: "^(https?://.+)?$", type: string}
+                  prefix: {description: "Prefix of all object names.", maxLength: 512, type: string}
+                  region: {description: "Region of the bucket. If omitted, `us-east-1`.", maxLength: 63, type: string}
+                  virtualHostedStyle: {description: "Addresses the bucket as `BUCKET.HOST` instead of `HOST/BUCKET`. Alibaba OSS and Tencent COS require\nthis.", type: boolean}
+                required: [bucket]
+                type: object
+                x-kubernetes-validations: [{message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}]
               partitioning:
                 description: "Assignment of slots to databases."
                 properties:
@@ -245,7 +272,7 @@ spec:
                 description: "Pod settings."
                 properties:
                   overlay: {description: "Partial pod template (`metadata`, `spec`) applied to the operator's template as a strategic merge.\nContainers, volumes and environment variables merge by name, other fields by key. `$patch: delete`\nremoves an object. The node container is named `node`.", type: object, x-kubernetes-preserve-unknown-fields: true}
-                  platformAssignsIds: {description: "Omits the default `fsGroup` (65532), for platforms that assign user and group IDs, such as OpenShift.", type: boolean}
+                  platformAssignsIds: {description: "Omits the default user and group IDs of all pods, for platforms that assign them, such as OpenShift.", type: boolean}
                   resources:
                     description: "Compute resources of the node container. Requests default to `cpu: 100m` and `memory: 128Mi` unless\nthat resource is set here."
                     properties: {limits: {additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}, description: "Resource limits.", maxProperties: 8, type: object, x-kubernetes-validations: [{message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME", rule: "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}]}, requests: {additionalProperties: {pattern: "^[+]?([0-9]+[.]?[0-9]*|[.][0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$", x-kubernetes-int-or-string: true}, description: "Resource requests.", maxProperties: 8, type: object, x-kubernetes-validations: [{message: "TIM-C102 pod.resources: a resource must be cpu, memory, ephemeral-storage, hugepages-SIZE or DOMAIN/NAME", rule: "self.all(k, k.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))"}]}}
@@ -263,9 +290,10 @@ spec:
               restore:
                 description: "Restores a backup before any node starts, into new managed databases or empty `databases`. The storage\nkey must exist. Its completion triggers one rolling restart. Refused by `tim up`; use `tim restore`."
                 properties:
-                  backupName: {description: "Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup.", maxLength: 253, pattern: "^[-A-Za-z0-9_][-A-Za-z0-9_.]*$", type: string}
+                  backupName: {description: "Name of the backup under the bucket's prefix, as in `status.backupName` of its TimBackup. If omitted,\nthe newest whole backup.", maxLength: 253, pattern: "^[-A-Za-z0-9_][-A-Za-z0-9_.]*$", type: string}
+                  from: {description: "The cluster whose backups are in `objectStorage`, as NAMESPACE.NAME or its `clusterId`. If several\nclusters had that name, add a slash and the `status.objectStorageId` of one.", maxLength: 128, pattern: "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?(/[0-9a-f]+)?$", type: string}
                   s3:
-                    description: "Bucket that holds the backup. Read access is enough."
+                    description: "Bucket that holds the backup. Read access is enough. Defaults to `objectStorage`."
                     properties:
                       bucket: {description: "Name of an existing bucket.", maxLength: 255, minLength: 1, pattern: "^[^/]*$", type: string}
                       checksum: {description: "Checksum of uploads to a bucket.", enum: [None, SHA256], type: string}
@@ -279,8 +307,8 @@ spec:
                     type: object
                     x-kubernetes-validations: [{message: "TIM-C102 s3: credentialsSecretRef is required with Static credentials, and not allowed with the others", rule: "has(self.credentialsSecretRef) == (!has(self.credentials) || self.credentials == 'Static')"}]
                   skipDamaged: {description: "The damaged parts of a backup that a restore may leave out.", enum: [Attachments, All], type: string}
-                required: [backupName, s3]
                 type: object
+                x-kubernetes-validations: [{message: "TIM-C102 restore.backupName needs the ID in from. try: from: NAMESPACE.NAME/ID, as in the backup's place", rule: "!has(self.from) || !has(self.backupName) || self.from.contains('/')"}]
               rollout:
                 description: "The pace of rolling updates. By default, each node follows as soon as the previous one is ready."
                 properties:
@@ -299,7 +327,7 @@ spec:
                 type: object
                 x-kubernetes-validations: [{message: "TIM-C104 storage.storageClassName cannot be removed. try: the name of the default class", rule: "has(self.storageClassName) || !has(oldSelf.storageClassName)"}]
               storageKeySecretRef: {description: "Secret with the storage key. The operator waits for it and never writes, owns or deletes it. If unset,\nthe operator generates the Secret NAME-storage. A change triggers a rolling restart and must not\nchange the key.", properties: {key: {default: storage.key, description: "Key in the Secret. Its value has one line per generation, each with 32 bytes in base64.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
-              telemetry: {description: "Export of traces, metrics and logs.", properties: {otlpEndpoint: {description: "OTLP endpoint, such as `http://collector:4317`. Defaults to the standard OTEL_* variables; without\nthem, export is disabled.", maxLength: 512, pattern: "^(https?://.+)?$", type: string}}, type: object}
+              telemetry: {description: "Export of traces, metrics and logs.", properties: {otlpEndpoint: {description: "OTLP endpoint, such as `http://collector:4317`. Defaults to the pod's OTEL_* variables, or else the\nchart's endpoint, which \"\" turns off.", maxLength: 512, pattern: "^(https?://.+)?$", type: string}}, type: object}
               tls: {default: {mode: SelfManaged}, description: "Node certificate management.", properties: {mode: {default: SelfManaged, description: "With SelfManaged, the operator maintains a CA for the cluster and issues and renews node certificates.", enum: [SelfManaged], type: string}}, type: object}
             type: object
             x-kubernetes-validations:
@@ -309,7 +337,7 @@ spec:
             - {message: "TIM-C108 partitioning.layout: every range must name one of spec.databases", rule: "!has(self.partitioning) || !has(self.partitioning.layout) || self.partitioning.layout.all(r, has(self.databases) && self.databases.exists(d, d.name == r.database))"}
             - {message: "TIM-C102 databases: weight, capacity and spare have no effect without partitioning.mode: Balanced", rule: "has(self.managedDatabases) || !has(self.databases) || self.databases.all(d, !has(d.weight) && !has(d.capacity) && !(has(d.spare) && d.spare)) || has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced'"}
             - {message: "TIM-C108 databases: Balanced mode needs a database that has a weight above 0 and is not a spare", rule: "(has(self.managedDatabases) ? self.managedDatabases.count > 0 : !(has(self.partitioning) && has(self.partitioning.mode) && self.partitioning.mode == 'Balanced')) || has(self.databases) && self.databases.exists(d, (!has(d.weight) || d.weight != 0) && !(has(d.spare) && d.spare))"}
-            - {message: "TIM-C102 databases: a spare never comes into use unless another database has a capacity", rule: "has(self.managedDatabases) && has(self.managedDatabases.capacity) || !has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))"}
+            - {message: "TIM-C102 databases: a spare never comes into use unless another database has a capacity", rule: "has(self.managedDatabases) && (has(self.managedDatabases.capacity) || has(self.managedDatabases.size)) || !has(self.databases) || !self.databases.exists(d, has(d.spare) && d.spare) || self.databases.exists(d, has(d.capacity) && !(has(d.spare) && d.spare))"}
             - {message: "TIM-C102 managedDatabases implies Balanced mode. try: remove partitioning.mode and partitioning.layout", rule: "!has(self.managedDatabases) || !has(self.partitioning) || (!has(self.partitioning.mode) || self.partitioning.mode == 'Balanced') && (!has(self.partitioning.layout) || size(self.partitioning.layout) == 0)"}
             - {message: "TIM-C102 managedDatabases: a cluster has at most 64 databases, including those in databases", rule: "!has(self.managedDatabases) || (has(self.managedDatabases.maxCount) ? self.managedDatabases.maxCount : self.managedDatabases.count) + (has(self.databases) ? size(self.databases) : 0) <= 64"}
             - {message: "TIM-C102 partitioning.defaults has no effect without mode: Declarative or Balanced", rule: "!has(self.partitioning) || !has(self.partitioning.defaults) || has(self.managedDatabases) || has(self.partitioning.mode) && self.partitioning.mode != 'Manual'"}
@@ -320,6 +348,10 @@ spec:
             - {message: "TIM-C102 listeners: port 5082 is the default of the admin listener. try: another port, or list admin with a port of its own", rule: "self.listeners.exists(l, l.name == 'admin') || self.listeners.all(l, l.port != 5082)"}
             - {message: "TIM-C102 listeners: port 5084 is the default of the border listener. try: another port, or list border with a port of its own", rule: "!has(self.dataCenter) && !has(self.federation) || self.listeners.exists(l, l.name == 'border') || self.listeners.all(l, l.port != 5084)"}
             - {message: "TIM-C102 listeners: port 5085 is the default of the directory listener. try: another port, or list directory with a port of its own", rule: "!has(self.federation) || self.listeners.exists(l, l.name == 'directory') || self.listeners.all(l, l.port != 5085)"}
+            - {message: "TIM-C102 host cannot be combined with ingress or httpRoute, which name their own hosts", rule: "!has(self.host) || !has(self.ingress) && !has(self.httpRoute)"}
+            - {message: "TIM-C102 listeners: with host, port 443 is the default of the client listener. try: another port", rule: "!has(self.host) || self.listeners.all(l, l.name == 'client' || l.port != 443)"}
+            - {message: "TIM-C102 backup needs a bucket. try: objectStorage, or backup.s3", rule: "!has(self.backup) || has(self.backup.s3) || has(self.objectStorage)"}
+            - {message: "TIM-C102 restore needs a bucket. try: restore.from with objectStorage, or restore.s3", rule: "!has(self.restore) || has(self.restore.s3) || has(self.restore.from) && has(self.objectStorage)"}
             - {message: "TIM-C102 federation cannot be combined with dataCenter. try: separate TimClusters, with a standby host for each user", rule: "!has(self.federation) || !has(self.dataCenter)"}
             - {messageExpression: "'TIM-C109 drain.timeoutSeconds + 30 must be at most pod.terminationGracePeriodSeconds (%d + 30 > %d), or Kubernetes may kill a draining node'.format([self.drain.timeoutSeconds, self.pod.terminationGracePeriodSeconds])", rule: "self.drain.timeoutSeconds + 30 <= self.pod.terminationGracePeriodSeconds"}
           status:
@@ -381,14 +413,17 @@ spec:
                     dsnSecretRef: {description: "Secret that contains its DSN.", properties: {key: {default: dsn, description: "Key in the Secret.", maxLength: 253, minLength: 1, type: string}, name: {description: "Name of the Secret.", maxLength: 253, minLength: 1, type: string}}, required: [name], type: object}
                     message: {description: "What it waits for, or what to know about it.", type: string}
                     name: {description: "Its name in the partition map, `db-N`. Its object is named `CLUSTER-db-N`.", type: string}
+                    ready: {description: "Whether its object's ready condition is true.", type: boolean}
                     since: {description: "When it entered that state.", format: date-time, type: string}
                     state: {description: "The stage of its life.", enum: [Provisioning, Serving, Draining, Retired, Replaced, Lost], type: string}
                     template: {description: "The type of its object. Unset without a template.", properties: {apiVersion: {description: "API group and version.", type: string}, kind: {description: Kind., type: string}}, required: [apiVersion, kind], type: object}
+                    volumeSize: {description: "Size of its volume, if known.", type: string}
                     weight: {description: "1 if it should hold data, and 0 if not. Unset while the nodes need not open it.", minimum: 0.0, type: integer}
                   required: [dsnSecretRef, name, since, state]
                   type: object
                 type: array
               defaultImage: {description: "Image used while `spec.image` is unset: the operator's default when the cluster was created.", maxLength: 512, type: string}
+              expansion: {description: "The fields of the spec that its short forms change, as JSON. `kubectl tim expand` shows the result.", type: string}
               federation: {description: "The cluster's identity in its network. Set only with `spec.federation`.", properties: {bootstrapAddress: {description: "The value for `bootstrap[].address` of other clusters. Absent until the directory's load balancer has\nan address.", maxLength: 400, type: string}, id: {description: "The cluster's ID, derived from the key in Secret NAME-federation. Other clusters list it in `allow` or\n`deny`.", maxLength: 64, type: string}}, required: [id], type: object}
               layoutPlan: {description: "Remaining steps towards the layout. Unset in Manual mode.", properties: {awaitsApproval: {description: "After a switch to Declarative mode, the ID that `balance.approvedPlan` must name before a step runs.", type: string}, firstStep: {default: 0, description: "Number of the first TimRepartition (CLUSTER-layout-NUMBER) that belongs to this plan.", format: int64, type: integer}, keptSteps: {description: "Numbers of earlier TimRepartitions that belong to it too.", items: {format: int64, type: integer}, type: array}, layoutHash: {description: "Hash of the layout that this plan is for.", maxLength: 64, type: string}, remaining: {default: 0, description: "Number of operations that have not changed the partition map yet.", format: int32, type: integer}, steps: {description: "The next 16 of those operations, in order.", items: {maxLength: 200, type: string}, maxItems: 16, type: array}}, required: [layoutHash], type: object}
               nodes:
@@ -408,6 +443,7 @@ spec:
                 type: array
                 x-kubernetes-list-map-keys: [name]
                 x-kubernetes-list-type: map
+              objectStorageId: {description: "The ID in the cluster's prefixes in `spec.objectStorage`.", type: string}
               observedGeneration: {description: "Spec generation that this status reflects; -1 until the operator has seen the cluster.", format: int64, type: integer}
               partitions:
                 description: "The partition map, as the nodes report it."
@@ -439,6 +475,7 @@ spec:
               targetImage: {description: "Desired node image.", maxLength: 512, type: string}
               updateRevision: {description: "Desired revision (image and configuration).", maxLength: 64, type: string}
               updatedReplicas: {default: 0, description: "Number of nodes at the desired revision.", format: int32, type: integer}
+              url: {description: "The address that `spec.host` gives clients. The condition `HostReady` reports what it lacks.", type: string}
               version: {description: "Version running on all nodes. Changes after the last node is updated.", maxLength: 256, type: string}
               waits: {description: "What the operator is waiting for, with deadlines.", items: {description: "Something that the operator is waiting for.", properties: {deadline: {description: "Time after which the Stalled condition reports the wait.", format: date-time, type: string}, reason: {description: "What has not happened yet.", maxLength: 200, type: string}}, required: [deadline, reason], type: object}, maxItems: 16, type: array}
             type: object
@@ -449,7 +486,7 @@ spec:
         - {message: "TIM-C106 metadata.name must start with a letter and have at most 40 lower-case letters, digits or '-', because pod and Service names derive from it", rule: "size(self.metadata.name) <= 40 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"}
         - {fieldPath: ".spec.storage.size", messageExpression: "'TIM-C104 storage.size cannot shrink (from ' + oldSelf.spec.storage.size + ' to ' + self.spec.storage.size + '): volumes only grow. try: size: ' + (has(oldSelf.status) && has(oldSelf.status.storageSize) ? oldSelf.status.storageSize : oldSelf.spec.storage.size)", rule: "quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || has(oldSelf.status) && has(oldSelf.status.storageSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storageSize)) >= 0"}
         - {fieldPath: ".spec.storage.storageClassName", message: "TIM-C104 storage.storageClassName cannot be changed without databases: the volume holds the SQLite database and is never replaced", rule: "has(self.spec.managedDatabases) || has(self.spec.databases) && size(self.spec.databases) > 0 || !has(self.spec.storage.storageClassName) || has(oldSelf.spec.storage.storageClassName) && self.spec.storage.storageClassName == oldSelf.spec.storage.storageClassName || has(oldSelf.status) && has(oldSelf.status.storageSize) && oldSelf.status.storageSize == '0'"}
-        - {fieldPath: ".spec.restore", message: "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases", rule: "!has(self.spec.restore) || has(oldSelf.spec.restore) && (self.spec.restore.backupName == oldSelf.spec.restore.backupName || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))"}
+        - {fieldPath: ".spec.restore", message: "TIM-C104 restore applies only to a new cluster. try: a new TimCluster with empty databases", rule: "!has(self.spec.restore) || has(oldSelf.spec.restore) && ((has(self.spec.restore.backupName) ? has(oldSelf.spec.restore.backupName) && self.spec.restore.backupName == oldSelf.spec.restore.backupName : !has(oldSelf.spec.restore.backupName)) && (has(self.spec.restore.from) ? has(oldSelf.spec.restore.from) && self.spec.restore.from == oldSelf.spec.restore.from : !has(oldSelf.spec.restore.from)) || !has(oldSelf.status) || !has(oldSelf.status.restoredFrom))"}
         - {fieldPath: ".spec.restore", message: "TIM-C104 restore cannot be removed before it is complete, or the cluster would start empty. try: correct it, or delete the TimCluster", rule: "has(self.spec.restore) || !has(oldSelf.spec.restore) || has(oldSelf.status) && has(oldSelf.status.restoredFrom)"}
         - {fieldPath: ".spec.dataCenter", message: "TIM-C104 dataCenter cannot be removed once nodes have run with it. try: retire the other members", rule: "has(self.spec.dataCenter) || !has(oldSelf.spec.dataCenter) || !has(oldSelf.status) || !has(oldSelf.status.dataCenters)"}
     served: true

@@ -153,16 +153,15 @@ async fn restore_home_and_withdraw(origins: Origins, is_chosen: fn(Way, Group) -
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn restored_home_revives_no_standby_credential_or_removed_device() {
-    withdraw_and_restore_home(Origins::Sample).await;
+    Box::pin(withdraw_and_restore_home(Origins::Sample)).await;
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_restored_home_revives_no_standby_credential_or_removed_device_of_any_origin() {
-    withdraw_and_restore_home(Origins::All).await;
+    Box::pin(withdraw_and_restore_home(Origins::All)).await;
 }
 
-#[tim_macros::boxed]
 async fn withdraw_and_restore_home(origins: Origins) {
     let mut run = prepare(origins, involves_standby).await;
     let backup = back_up_home(&run.world).await;
