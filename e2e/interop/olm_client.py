@@ -1,4 +1,4 @@
-"""An end-to-end encrypting client on libolm and libsodium, written from docs/clients/encryption.md alone.
+"""An end-to-end encrypting client on libolm and libsodium, written from docs/protocols/encryption.md alone.
 
 It shares no code with tim-e2ee, so the test that drives it shows that the page is sufficient and correct. It covers the formats and
 the signature checks. It is not for real use: it keeps no state between runs, and stops at the first error.

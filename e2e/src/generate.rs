@@ -44,7 +44,7 @@ pub fn all() -> Vec<Generated> {
         page("administrators-api.json", openapi),
     ];
     files.push(Generated {
-        path: PathBuf::from("docs/clients/frames.md"),
+        path: PathBuf::from("docs/protocols/frames.md"),
         text: frames::render(),
     });
     files.extend(custom_resources::yaml());

@@ -1,4 +1,4 @@
-//! `docs/clients/frames.md` from the codec: example frames byte for byte, and every command and struct.
+//! `docs/protocols/frames.md` from the codec: example frames byte for byte, and every command and struct.
 
 use super::{cell, page_head};
 use std::fmt::Write as _;
@@ -62,7 +62,7 @@ pub(super) fn render() -> String {
     let mut page = page_head(
         "Protocol frames",
         "This page specifies the wire format. Each frame is one binary WebSocket message. \
-         [Writing clients](README.md) covers request semantics, login and reconnecting.",
+         [Writing clients](wire.md) covers request semantics, login and reconnecting.",
     );
     page.push_str(LAYOUTS);
     page.push_str(EXAMPLE);
@@ -226,9 +226,9 @@ fn described(command: Command) -> &'static str {
             "`TimMessage` | - | Burns a message after reading; both sides get command 90 with odType 3"
         }
         Command::Stream => "`TimStream` | `TimStream` | Carries a live-stream frame",
-        Command::BigString => "[bytes](README.md#big-data) | bytes | Sends text to online devices",
-        Command::BigBinary => "[bytes](README.md#big-data) | bytes | Sends binary data to online devices",
-        Command::BigBinaryStream => "[bytes](README.md#big-data) | bytes | Carries a live-stream frame",
+        Command::BigString => "[bytes](wire.md#big-data) | bytes | Sends text to online devices",
+        Command::BigBinary => "[bytes](wire.md#big-data) | bytes | Sends binary data to online devices",
+        Command::BigBinaryStream => "[bytes](wire.md#big-data) | bytes | Carries a live-stream frame",
     }
 }
 
@@ -241,7 +241,7 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
     ),
     (
         "TimAck",
-        "The result of a request. The meaning of `t`, `n`, `t2` and `n2` [depends on the request](README.md#direct-messages-and-friends).",
+        "The result of a request. The meaning of `t`, `n`, `t2` and `n2` [depends on the request](wire.md#direct-messages-and-friends).",
         TimAck::FIELDS,
     ),
     (
@@ -262,7 +262,7 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
     ),
     (
         "TimReq",
-        "A request. For the values of `rtype`, see the [request tables](README.md#direct-messages-and-friends).",
+        "A request. For the values of `rtype`, see the [request tables](wire.md#direct-messages-and-friends).",
         TimReq::FIELDS,
     ),
     (

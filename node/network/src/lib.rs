@@ -1,7 +1,7 @@
 //! A node's access to an open network of clusters: identity, links, quotas and record lookup.
 //!
 //! [`Network`] is the handle, and each module adds methods to it. The protocol is described in
-//! `docs/reference/federation.md`.
+//! `docs/protocols/federation.md`.
 
 #![warn(clippy::disallowed_methods)]
 #![allow(missing_docs, reason = "only the node's own crates use this API")]

@@ -1,4 +1,4 @@
-//! Registration, tokens, logins and account IDs (`docs/clients/README.md#login-and-sessions`).
+//! Registration, tokens, logins and account IDs (`docs/protocols/wire.md#login-and-sessions`).
 
 use super::stage::{DEVICES_MAX, Stage};
 use super::statements;

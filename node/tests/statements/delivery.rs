@@ -1,4 +1,4 @@
-//! Confirmations, offline messages and history (`docs/clients/README.md#message-states`).
+//! Confirmations, offline messages and history (`docs/protocols/wire.md#message-states`).
 
 use super::stage::{SHARED_CLASSES, Stage};
 use super::statements;

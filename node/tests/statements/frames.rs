@@ -1,4 +1,4 @@
-//! Transport, frames, commands and encodings (`docs/clients/frames.md#frame-layout`).
+//! Transport, frames, commands and encodings (`docs/protocols/frames.md#frame-layout`).
 
 use super::stage::Stage;
 use super::statements;

@@ -1,4 +1,4 @@
-//! Messages between two accounts (`docs/clients/README.md#direct-messages-and-friends`).
+//! Messages between two accounts (`docs/protocols/wire.md#direct-messages-and-friends`).
 
 use super::stage::Stage;
 use super::statements;

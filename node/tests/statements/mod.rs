@@ -1,4 +1,4 @@
-//! Statements about the client protocol of `docs/clients/README.md`, each with its check.
+//! Statements about the client protocol of `docs/protocols/wire.md`, each with its check.
 
 mod accounts;
 mod delivery;

@@ -1,4 +1,4 @@
-//! Presence (`docs/clients/README.md#direct-messages-and-friends`).
+//! Presence (`docs/protocols/wire.md#direct-messages-and-friends`).
 
 use super::stage::Stage;
 use super::statements;

@@ -1,4 +1,4 @@
-//! Joining and leaving rooms, removals and bans (`docs/clients/README.md#rooms`).
+//! Joining and leaving rooms, removals and bans (`docs/protocols/wire.md#rooms`).
 
 use super::room_requests::{asks, data_of, done, list, manage, refused, request, room_of_two};
 use super::stage::Stage;

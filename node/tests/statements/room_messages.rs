@@ -1,4 +1,4 @@
-//! Messages, notices and history in rooms (`docs/clients/README.md#rooms`).
+//! Messages, notices and history in rooms (`docs/protocols/wire.md#rooms`).
 
 use super::room_requests::{asks, done, room_of_two, unknown_room};
 use super::stage::Stage;

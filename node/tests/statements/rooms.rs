@@ -1,5 +1,5 @@
 //! Creating, listing, changing and cancelling rooms, and the acks of failed operations
-//! (`docs/clients/README.md#rooms`).
+//! (`docs/protocols/wire.md#rooms`).
 
 use super::room_requests::{asks, change, data_of, done, list, manage, refused, room_of_two, unknown_room};
 use super::stage::Stage;

@@ -1,4 +1,4 @@
-//! Friends, blocks, passwords and profiles (`docs/clients/README.md#direct-messages-and-friends`).
+//! Friends, blocks, passwords and profiles (`docs/protocols/wire.md#direct-messages-and-friends`).
 
 use super::stage::Stage;
 use super::statements;

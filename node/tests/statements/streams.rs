@@ -1,4 +1,4 @@
-//! Big data, virtual rooms and streams (`docs/clients/README.md#big-data` and `#virtual-rooms`).
+//! Big data, virtual rooms and streams (`docs/protocols/wire.md#big-data` and `#virtual-rooms`).
 
 use super::stage::Stage;
 use super::statements;

@@ -1,6 +1,6 @@
 //! The services that other clusters of a network call, and the tasks that call theirs.
 //!
-//! `server` authenticates callers and charges their quotas. `docs/reference/federation.md` describes the
+//! `server` authenticates callers and charges their quotas. `docs/protocols/federation.md` describes the
 //! protocol.
 
 mod access;

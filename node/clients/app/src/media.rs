@@ -1,4 +1,4 @@
-//! Voice messages and thumbnails, as `docs/clients/media.md` specifies them.
+//! Voice messages and thumbnails, as `docs/protocols/media.md` specifies them.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! End-to-end encryption for clients, as specified in `docs/clients/encryption.md`.
+//! End-to-end encryption for clients, as specified in `docs/protocols/encryption.md`.
 //!
 //! A [`Device`] holds the protocol logic, including which requests to make. It does no I/O itself: a [`Host`]
 //! sends its requests and stores its [`State`]. The Rust client and the WebAssembly module each provide one.

@@ -1,4 +1,4 @@
-//! Joining and leaving a network of clusters, as specified in `docs/clients/network.md`.
+//! Joining and leaving a network of clusters, as specified in `docs/protocols/network.md`.
 //!
 //! A user's *address* is their master key, and an account of its own. Its *hosts* are the one or two clusters
 //! that its *host record* names. To join:

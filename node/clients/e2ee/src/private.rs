@@ -1,4 +1,4 @@
-//! Contacts that servers do not store, as specified in `docs/clients/private-contacts.md`.
+//! Contacts that servers do not store, as specified in `docs/protocols/private-contacts.md`.
 //!
 //! Each side of a private contact reads one mailbox, which belongs to keys instead of an account. A
 //! [`Device`](crate::Device) whose host is a [`MailboxHost`] has the `private_*` methods. The application:

@@ -1,4 +1,4 @@
-//! Addresses in a network of clusters, specified in `docs/clients/network.md`.
+//! Addresses in a network of clusters, specified in `docs/protocols/network.md`.
 //!
 //! An address is a second account, whose ID is the user's master key. The local account that owns it joins
 //! the network and requests its login tokens. Addresses talk only to addresses, always encrypted.

@@ -1,4 +1,4 @@
-// The text forms of a network address, as specified in docs/clients/network.md. The crate tim-address is the Rust twin.
+// The text forms of a network address, as specified in docs/protocols/network.md. The crate tim-address is the Rust twin.
 
 import { TimError } from "./errors.ts";
 

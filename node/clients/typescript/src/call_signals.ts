@@ -1,4 +1,4 @@
-// The wire format of calls: docs/clients/calls.md. Whatever another account has sent is validated here.
+// The wire format of calls: docs/protocols/calls.md. Whatever another account has sent is validated here.
 
 import { RING } from "./encrypted_messages.ts";
 import type { Content } from "./model.ts";

@@ -1,5 +1,5 @@
 // Keeps an address's writes until its other host has them, and hands them over after a change of host.
-// docs/clients/network.md#the-outbox specifies it.
+// docs/protocols/network.md#the-outbox specifies it.
 
 import { backoffMs } from "./backoff.ts";
 import { TimError } from "./errors.ts";

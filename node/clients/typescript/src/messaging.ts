@@ -1,4 +1,4 @@
-// The messenger extension's conversation list, history, edits, reactions and files: docs/clients/messenger.md.
+// The messenger extension's conversation list, history, edits, reactions and files: docs/protocols/messenger.md.
 
 import {
   type DownloadOptions,

@@ -41,7 +41,7 @@ export interface Protection {
    * `retired`: it comes from a removed device, an earlier identity or a former member.
    */
   encrypted?: { verified: boolean; retired: boolean };
-  /** Why there is no content: a reason of docs/clients/encryption.md, and a sentence for users. */
+  /** Why there is no content: a reason of docs/protocols/encryption.md, and a sentence for users. */
   unreadable?: { reason: string; explanation: string };
 }
 

@@ -1,4 +1,4 @@
-// `client.network`: the account's address in a network of clusters, as specified in docs/clients/network.md.
+// `client.network`: the account's address in a network of clusters, as specified in docs/protocols/network.md.
 
 import type { DeviceKeys, Host } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";

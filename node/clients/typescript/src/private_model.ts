@@ -1,4 +1,4 @@
-// The types of private contacts, as specified in docs/clients/private-contacts.md.
+// The types of private contacts, as specified in docs/protocols/private-contacts.md.
 
 export interface PrivateContact {
   /** Known only to this account's devices. */

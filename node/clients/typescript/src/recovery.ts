@@ -1,4 +1,4 @@
-// Logs a new device in as an address with nothing but its recovery key, as specified in docs/clients/network.md.
+// Logs a new device in as an address with nothing but its recovery key, as specified in docs/protocols/network.md.
 
 import { TimError } from "./errors.ts";
 import { type HttpOptions, post } from "./http.ts";

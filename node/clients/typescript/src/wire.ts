@@ -1,4 +1,4 @@
-// The JSON encoding of the protocol's frames, as specified in docs/clients/frames.md.
+// The JSON encoding of the protocol's frames, as specified in docs/protocols/frames.md.
 
 import { type Bytes, fromUtf8, toUtf8 } from "./platform.ts";
 

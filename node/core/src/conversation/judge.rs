@@ -480,7 +480,7 @@ impl Decider<'_> {
     }
 }
 
-/// Decides a friend request (rtype 4 in `docs/clients/README.md#direct-messages-and-friends`).
+/// Decides a friend request (rtype 4 in `docs/protocols/wire.md#direct-messages-and-friends`).
 fn add_friend(relations: Relations, sender: &AccountId, peer: &AccountId) -> Result<Allowed, Refusal> {
     if sender == peer {
         return Err(Refusal::OwnAccount);

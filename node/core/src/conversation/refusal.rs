@@ -136,7 +136,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Returns the error code that clients receive (`docs/clients/README.md#errors`).
+    /// Returns the error code that clients receive (`docs/protocols/wire.md#errors`).
     #[must_use]
     pub fn wire_code(self) -> i32 {
         match self {

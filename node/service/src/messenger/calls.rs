@@ -1,6 +1,6 @@
 //! The `iceServers` operation: the STUN and TURN servers for a call, with a short-lived credential.
 //!
-//! The rest of a call's signalling is messages between clients; see `docs/clients/calls.md`.
+//! The rest of a call's signalling is messages between clients; see `docs/protocols/calls.md`.
 
 use super::operation::{Declaration, Handler, Reply, declare};
 use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};

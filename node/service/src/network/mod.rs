@@ -1,4 +1,4 @@
-//! Addresses: accounts that are the same on every cluster of a network. See `docs/clients/network.md`.
+//! Addresses: accounts that are the same on every cluster of a network. See `docs/protocols/network.md`.
 //!
 //! A local account *owns* an address that this cluster hosts, and logs in as it with a token. A *guest*
 //! is hosted for a partner cluster instead. Addresses of other clusters are *foreign*: their rows cache a

@@ -1,5 +1,5 @@
-//! The markers with which a device keeps its stored messages equal to history. `docs/clients/local-store.md`
-//! has the rules.
+//! The markers with which a device keeps its stored messages equal to history.
+//! `docs/protocols/local-store.md` has the rules.
 
 use crate::error::Error;
 use tim_core::id::DeviceClass;

@@ -11,7 +11,7 @@ pub const DEFAULT_SALT: &[u8] = b"#@*=+-<>?:|$&()%$#{]aQkLIPM79643028U'TRKF_}";
 /// Maximum length of any ID, in bytes.
 pub const NODE_LENGTH_MAX: usize = 64;
 
-/// The bytes that terminate an ID in big-data frames (`docs/clients/README.md#big-data`).
+/// The bytes that terminate an ID in big-data frames (`docs/protocols/wire.md#big-data`).
 const BIG_DATA_SEPARATORS: [u8; 2] = [b'|', 0x83];
 
 const DEFAULT_MASK_SEED: [u8; 8] = [0x10, 0, 0, 0, 0, 0, 0, 0];

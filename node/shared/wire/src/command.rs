@@ -1,4 +1,4 @@
-//! The commands: the low seven bits of every frame's first byte (`docs/clients/frames.md#commands`).
+//! The commands: the low seven bits of every frame's first byte (`docs/protocols/frames.md#commands`).
 
 /// The command of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -93,7 +93,7 @@ impl Command {
         self as u8 as i8
     }
 
-    /// Whether the payload is raw bytes (`docs/clients/README.md#big-data`) rather than a struct.
+    /// Whether the payload is raw bytes (`docs/protocols/wire.md#big-data`) rather than a struct.
     #[must_use]
     pub const fn is_big_data(self) -> bool {
         matches!(self, Self::BigString | Self::BigBinary | Self::BigBinaryStream)

@@ -1,5 +1,5 @@
 //! The numeric error codes of the client protocol, with upstream tim's texts
-//! (`docs/clients/README.md#errors`).
+//! (`docs/protocols/wire.md#errors`).
 
 use crate::structs::TimError;
 

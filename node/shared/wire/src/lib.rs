@@ -10,7 +10,7 @@
 //!                                   WireStruct, in the connection's Encoding
 //! ```
 //!
-//! `docs/clients/frames.md` specifies the format, and `docs/clients/README.md` the behaviour.
+//! `docs/protocols/frames.md` specifies the format, and `docs/protocols/wire.md` the behaviour.
 
 pub mod account_id;
 mod base58;

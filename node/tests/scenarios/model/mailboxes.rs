@@ -1,4 +1,4 @@
-//! Checks the mailboxes of real nodes against a [`model`] of `docs/clients/private-contacts.md`. Mailboxes
+//! Checks the mailboxes of real nodes against a [`model`] of `docs/protocols/private-contacts.md`. Mailboxes
 //! share no state with accounts, so they have their own actions. Every history runs on new nodes.
 
 mod action;

@@ -1,4 +1,4 @@
-//! The wire format of calls, described in `docs/clients/calls.md`. Whatever another account has sent is
+//! The wire format of calls, described in `docs/protocols/calls.md`. Whatever another account has sent is
 //! validated here.
 
 use std::collections::BTreeMap;

@@ -119,7 +119,7 @@ fn write_vectors() {
         json!({"chat": chat, "responses": responses, "messages": messages})
     });
     let vectors = json!({
-        "about": "What BOB receives from the server, and must decrypt. See docs/clients/encryption.md. deviceState is specific to tim-e2ee.",
+        "about": "What BOB receives from the server, and must decrypt. See docs/protocols/encryption.md. deviceState is specific to tim-e2ee.",
         "recoveryKeys": {"ALICE": alice.key.to_string(), "BOB": bob.key.to_string()},
         "fingerprints": {"ALICE": alice.key.fingerprint(), "BOB": bob.key.fingerprint()},
         "conversations": conversations,

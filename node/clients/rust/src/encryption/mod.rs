@@ -1,4 +1,4 @@
-//! End-to-end encryption, specified in `docs/clients/encryption.md`.
+//! End-to-end encryption, specified in `docs/protocols/encryption.md`.
 //!
 //! [`Encryption`] connects the protocol logic of [`tim_e2ee`] to a [`Client`]. Its events and history hold
 //! decrypted messages, and [`Protection::of`] tells how each was protected. Only

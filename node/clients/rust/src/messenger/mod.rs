@@ -1,4 +1,4 @@
-//! TimCluster's messenger extensions, specified in `docs/clients/messenger.md`.
+//! TimCluster's messenger extensions, specified in `docs/protocols/messenger.md`.
 //!
 //! The calls are methods of [`Client`]. Edits, reactions and events need a client from
 //! [`Client::connect_messenger`]; the other calls work with any client. A server without the extensions
@@ -255,8 +255,8 @@ impl MessengerOptions {
         Self { gaps: true, ..self }
     }
 
-    /// Declares that the [device](Self::device) stores messages, as `docs/clients/local-store.md` specifies.
-    /// Its list items then have [`Markers`], and messages from the account's other devices need a
+    /// Declares that the [device](Self::device) stores messages, as `docs/protocols/local-store.md`
+    /// specifies. Its list items then have [`Markers`], and messages from the account's other devices need a
     /// confirmation like any delivery.
     #[must_use]
     pub fn local_store(self) -> Self {

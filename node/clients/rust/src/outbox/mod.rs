@@ -1,6 +1,6 @@
 //! Keeps an address's writes until its other host has them, and hands them over after a change of host.
 //!
-//! `docs/clients/network.md#the-outbox` specifies it.
+//! `docs/protocols/network.md#the-outbox` specifies it.
 
 mod ledger;
 mod writes;

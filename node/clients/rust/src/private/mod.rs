@@ -1,5 +1,5 @@
 //! Private contacts, which servers do not store. The protocol is specified in
-//! `docs/clients/private-contacts.md`.
+//! `docs/protocols/private-contacts.md`.
 //!
 //! Two users exchange an invitation, and then talk through mailboxes on connections without a login. Their
 //! clusters need not be federated. The contacts are kept in the vault, and the history in the [device's

@@ -1,4 +1,4 @@
-// The fields that make an attachment a voice message, or give it a thumbnail: docs/clients/media.md. No I/O.
+// The fields that make an attachment a voice message, or give it a thumbnail: docs/protocols/media.md. No I/O.
 
 import type { Content } from "../model.ts";
 

@@ -1,4 +1,4 @@
-// Reads new messages from a second process, without a session: docs/clients/accounts.md.
+// Reads new messages from a second process, without a session: docs/protocols/accounts.md.
 
 import { ConversationList } from "../conversation_list.ts";
 import { DeviceKeys, type Host } from "../device_keys.ts";

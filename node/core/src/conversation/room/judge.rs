@@ -1,4 +1,4 @@
-//! The permissions and effects of room operations (`docs/clients/README.md#rooms`).
+//! The permissions and effects of room operations (`docs/protocols/wire.md#rooms`).
 
 mod declared;
 mod membership;

@@ -1,4 +1,4 @@
-//! Big-data frames (`docs/clients/README.md#big-data`): `[command] [length]? [target] [separator] [data]`.
+//! Big-data frames (`docs/protocols/wire.md#big-data`): `[command] [length]? [target] [separator] [data]`.
 //! timjs sends the long form, which has the length. timgo and atim send the short form.
 //!
 //! The content determines the form. If bytes 1 to 4 equal the message's length, it is the long form. If they

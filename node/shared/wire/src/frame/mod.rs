@@ -1,4 +1,4 @@
-//! Frames: one WebSocket message, or one body of the HTTP channel (`docs/clients/frames.md#frame-layout`).
+//! Frames: one WebSocket message, or one body of the HTTP channel (`docs/protocols/frames.md#frame-layout`).
 
 mod big_data;
 mod client;

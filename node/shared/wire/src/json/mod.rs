@@ -1,4 +1,4 @@
-//! The JSON form of the structs (`docs/clients/frames.md#frame-layout`). Reading is lenient, and writing is
+//! The JSON form of the structs (`docs/protocols/frames.md#frame-layout`). Reading is lenient, and writing is
 //! strict.
 //!
 //! A member of the wrong type is skipped and the others are kept, which clients of upstream tim rely on. Text

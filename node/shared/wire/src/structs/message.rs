@@ -10,7 +10,7 @@ use crate::extension::message::BOT;
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
-    /// A message, revoke, burn or notice. `docs/clients/README.md#fields-by-operation` lists the fields that
+    /// A message, revoke, burn or notice. `docs/protocols/wire.md#fields-by-operation` lists the fields that
     /// a sender can set.
     pub struct TimMessage {
         /// 1 from the system to an account, 2 between two accounts, 3 into a room.
@@ -79,7 +79,7 @@ pub mod operation {
     pub const APPLICATION_FIRST: i8 = 31;
 
     /// Returns whether a delivery of this operation needs a confirmation
-    /// (`docs/clients/frames.md#frame-layout`).
+    /// (`docs/protocols/frames.md#frame-layout`).
     #[must_use]
     pub const fn is_confirmed(operation: i8) -> bool {
         matches!(operation, NORMAL | REVOKE | BURN | BUSINESS) || operation >= APPLICATION_FIRST

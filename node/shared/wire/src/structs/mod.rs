@@ -1,5 +1,5 @@
 //! The structs of the protocol, with upstream tim's field numbers and names
-//! (`docs/clients/frames.md#structs`).
+//! (`docs/protocols/frames.md#structs`).
 
 mod ack;
 mod auth;

@@ -24,7 +24,7 @@ wire_struct! {
 }
 
 pub mod node_kind {
-    //! `TimNodes.ntype` (`docs/clients/frames.md#timnodes`).
+    //! `TimNodes.ntype` (`docs/protocols/frames.md#timnodes`).
 
     /// Friends.
     pub const ROSTER: i32 = 1;

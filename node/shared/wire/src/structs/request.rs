@@ -25,7 +25,7 @@ wire_struct! {
 
 pub mod business {
     //! `TimReq.rtype` of command 41 and `TimMessage.bnType` of its notices
-    //! (`docs/clients/README.md#direct-messages-and-friends` and `#rooms`).
+    //! (`docs/protocols/wire.md#direct-messages-and-friends` and `#rooms`).
 
     /// List the friends.
     pub const ROSTER: i32 = 1;
@@ -72,7 +72,7 @@ pub mod business {
 }
 
 pub mod virtual_room {
-    //! `TimReq.rtype` of command 22 (`docs/clients/README.md#virtual-rooms`).
+    //! `TimReq.rtype` of command 22 (`docs/protocols/wire.md#virtual-rooms`).
 
     /// Create a virtual room.
     pub const CREATE: i32 = 1;

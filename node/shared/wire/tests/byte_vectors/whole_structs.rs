@@ -1,6 +1,6 @@
 //! Every struct with all its fields, as bytes derived from upstream tim's field numbers and types
-//! (`docs/clients/frames.md#structs`), in Thrift's compact protocol. None come from this crate's encoder, so
-//! two swapped fields are detected even though the encoder and decoder would agree on them.
+//! (`docs/protocols/frames.md#structs`), in Thrift's compact protocol. None come from this crate's encoder,
+//! so two swapped fields are detected even though the encoder and decoder would agree on them.
 //!
 //! Each line is a field. Its first byte holds the distance from the previous field (1 in all but one case)
 //! and the type: 1 true, 2 false, 3 byte, 4 to 6 integers of 16, 32 and 64 bits, 8 text or bytes, 9 list, b

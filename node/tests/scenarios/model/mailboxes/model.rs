@@ -1,4 +1,4 @@
-//! The reference model of `docs/clients/private-contacts.md`. Positions and deletions are sets of entries
+//! The reference model of `docs/protocols/private-contacts.md`. Positions and deletions are sets of entries
 //! here, not numbers in logs.
 
 use super::action::{

@@ -598,7 +598,7 @@ fn record_of(network: &Network, account: &str) -> Value {
     network.server.data().keys[account]["records"][0]["record"].clone()
 }
 
-/// Writes an entry of the newest device in `record` as `docs/clients/private-contacts.md#entries` describes
+/// Writes an entry of the newest device in `record` as `docs/protocols/private-contacts.md#entries` describes
 /// it, and stores it in the contact's mailbox.
 fn forge(network: &Network, phone: &Phone, record: &Value, mut envelope: Value) {
     let state: Value = serde_json::from_str(&phone.saved_state()).unwrap();
