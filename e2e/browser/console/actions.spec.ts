@@ -89,7 +89,11 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   await expect(logIn({ token: first })).rejects.toMatchObject({ code: 4115 });
   await act(tab, "Set webhook", { url: `${cluster.url}hook` });
   expect(await takeSecret(tab)).not.toBe("");
-  for (const label of ["Remove webhook", "Remove device"]) await act(tab, label);
+  await expect(tab.at("#page")).toContainText(/Credential\s*Valid\s*Webhook\s*Enabled/);
+  await act(tab, "Remove device");
+  await expect(tab.at("#page")).toContainText(/Credential\s*Revoked or expired\s*Webhook\s*Paused/);
+  await act(tab, "Remove webhook");
+  await expect(tab.at("#page")).toContainText(/Webhook\s*None/);
   await go(tab, "Bots");
   await tab.shows("#page a", "helper");
 

@@ -71,7 +71,8 @@ const botActions = (account, subject, domain) => [
     ids: { account },
     title: "Replace the bot's credential?",
     subject,
-    warning: "The current credential of its device “bot” stops working.",
+    warning:
+      "The current credential of its device “bot” stops working. A paused webhook resumes, unless the bot is banned.",
     body: () => ({ device: "bot", domain: domain || undefined }),
     secrets: ({ token }) => ({ Credential: token }),
     done: "The credential is replaced.",
@@ -102,6 +103,17 @@ const botActions = (account, subject, domain) => [
   }),
 ];
 
+/** @type {(account: string, devices: Device[]) => Promise<HTMLElement[]>} */
+async function botFacts(account, devices) {
+  const { origin, paused } = await call("GET /accounts/{account}/webhook", { account });
+  const hasCredential = devices.some((device) => device.bot && device.credentialExpiresUnixMillis);
+  const delivery = paused ? badge("Paused", "bad") : badge("Enabled", "good");
+  return [
+    fact("Credential", hasCredential ? badge("Valid", "good") : badge("Revoked or expired", "bad")),
+    origin ? fact("Webhook", delivery, origin) : fact("Webhook", "None"),
+  ];
+}
+
 /** @type {(account: string, device: Device) => Record<string, Node | string>} */
 const deviceRow = (account, { id, resource, bot, online, lastLoginUnixMillis }) => ({
   Device: isolated(resource || id),
@@ -112,7 +124,7 @@ const deviceRow = (account, { id, resource, bot, online, lastLoginUnixMillis }) 
       title: "Remove this device?",
       subject: resource || id,
       warning: bot
-        ? "Its bot credential stops working."
+        ? "Its bot credential stops working. A bot without a credential gets no events at its webhook."
         : "It is logged out, and counts as a new device at its next login.",
       done: "The device is removed.",
     }),
@@ -121,14 +133,10 @@ const deviceRow = (account, { id, resource, bot, online, lastLoginUnixMillis }) 
 
 /** @type {View} */
 export async function accountView({ id: account = "" }) {
-  const [state, profile, devices, rooms] = await Promise.all([
+  const [state, profile, { devices }, rooms] = await Promise.all([
     call("GET /accounts/{account}", { account }),
     call("GET /accounts/{account}/profile", { account }),
-    table(
-      "It has no named devices.",
-      async () => [(await call("GET /accounts/{account}/devices", { account })).devices],
-      (device) => deviceRow(account, device),
-    ),
+    call("GET /accounts/{account}/devices", { account }),
     table(
       "It is in no room.",
       async (cursor) => {
@@ -186,10 +194,16 @@ export async function accountView({ id: account = "" }) {
     state.domain && fact(domainLabel(), state.domain),
     fact("Created", time(state.createdUnixMillis)),
     fact("Status", accountStatus(state.blockedUntilUnixMillis, profile.deactivated)),
+    ...(profile.bot ? await botFacts(account, devices) : []),
+  );
+  const deviceTable = await table(
+    "It has no named devices.",
+    async () => [devices],
+    (device) => deviceRow(account, device),
   );
   return [
     card(target.name, [], facts, buttons),
-    card("Devices", [], devices),
+    card("Devices", [], deviceTable),
     ...(signOn ? await identityCards(account, subject, signOn) : []),
     card("Rooms", [], rooms),
     ...reports,

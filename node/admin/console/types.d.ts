@@ -161,6 +161,7 @@ export interface Device {
   bot: boolean;
   online: boolean;
   lastLoginUnixMillis: number;
+  credentialExpiresUnixMillis?: number;
 }
 
 export interface Room {
@@ -258,6 +259,7 @@ export interface Routes {
   "GET /bots": Page<"bots", Account>;
   "POST /bots": { account: string; token: string; webhookSecret?: string };
   "POST /accounts/{account}/bot-credentials": { token: string };
+  "GET /accounts/{account}/webhook": { origin: string | null; paused: boolean };
   "PUT /accounts/{account}/webhook": { secret: string };
   "DELETE /accounts/{account}/webhook": unknown;
   "GET /rooms": Page<"rooms", Room>;

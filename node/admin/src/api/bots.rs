@@ -4,7 +4,7 @@ use super::OrProblem;
 use super::body::{Body, Path};
 use super::idempotency::{IdempotencyKey, Replayable};
 use super::identifiers::AccountIdentifier;
-use crate::access::{AccountRef, Admin, Caller};
+use crate::access::{AccountRef, Admin, Caller, Read};
 use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
@@ -60,6 +60,15 @@ pub(super) struct NewWebhook {
 pub(super) struct WebhookSecret {
     /// It cannot be read again.
     secret: String,
+}
+
+/// The state of an account's webhook.
+#[derive(Serialize, ToSchema)]
+pub(super) struct WebhookState {
+    /// The endpoint's scheme, host and port. Null if the account has no webhook.
+    origin: Option<String>,
+    /// Whether its events are held back, because the bot is blocked or has no valid credential.
+    paused: bool,
 }
 
 /// A bot that acts as an account.
@@ -130,6 +139,23 @@ pub(super) async fn create(
     Ok((StatusCode::CREATED, Json(created)))
 }
 
+/// Returns the state of a bot account's webhook.
+#[utoipa::path(get, path = "/api/v1/accounts/{account}/webhook", tag = "accounts",
+    operation_id = "getBotWebhook", params(("account" = AccountRef, Path, description = "Account ID of the bot.")),
+    responses((status = 200, description = "The state.", body = WebhookState), OrProblem))]
+pub(super) async fn get_webhook(
+    caller: Caller<Read>,
+    Path(account): Path<AccountRef>,
+) -> Result<Json<WebhookState>, Problem> {
+    let account = caller.account("account", &account).await?;
+    let work = async { Ok(caller.service.bot_webhook_status(&account).await?) };
+    let status = caller.read("get_bot_webhook", work).await?;
+    Ok(Json(WebhookState {
+        paused: status.as_ref().is_some_and(|status| status.is_paused),
+        origin: status.map(|status| status.origin),
+    }))
+}
+
 /// Sets or replaces a bot account's webhook, with a new signing secret.
 #[utoipa::path(put, path = "/api/v1/accounts/{account}/webhook", tag = "accounts",
     operation_id = "setBotWebhook", params(("account" = AccountRef, Path, description = "Account ID of the bot.")),
@@ -167,7 +193,7 @@ pub(super) async fn remove_webhook(
 ///
 /// It is valid on the operations that list the role `bot`, with the permissions and rate limits of an
 /// ordinary user. That of a bot account also has the role `botAccount`, and logs in. To revoke it, remove its
-/// device.
+/// device. A bot's webhook pauses while the bot has no valid credential.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/bot-credentials", tag = "accounts",
     operation_id = "issueBotCredential", params(("account" = AccountRef, Path, description = "Account ID."), IdempotencyKey),
     request_body = NewBotCredential, responses((status = 201, description = "The credential.", body = BotCredential), OrProblem))]

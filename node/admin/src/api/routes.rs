@@ -67,6 +67,7 @@ routes! {
     lists::bots:                        Read,    OwnTenant, NoBots;
     bots::create:                       Admin,   OwnTenant, NoBots;
     bots::issue:                        Admin,   OwnTenant, NoBots;
+    bots::get_webhook:                  Read,    OwnTenant, NoBots;
     bots::set_webhook:                  Admin,   OwnTenant, NoBots;
     bots::remove_webhook:               Admin,   OwnTenant, NoBots;
     send::send:                         Admin,   OwnTenant, AnyBot;

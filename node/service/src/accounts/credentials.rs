@@ -22,7 +22,7 @@ use futures::future::{OptionFuture, join};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use tim_catalogue::{node, protocol};
+use tim_catalogue::{Report, node, protocol};
 use tim_core::device::DeviceList;
 use tim_core::device::credential::{Credential, Lookup, Purpose};
 use tim_core::id::{AccountId, DeviceClass};
@@ -95,6 +95,22 @@ pub fn claims(purpose: Purpose, token: &str) -> Option<(AccountId, Option<String
     let account = AccountId::new(next()?).ok()?;
     let domain = next()?;
     Some((account, Some(domain).filter(|domain| !domain.is_empty())))
+}
+
+/// Returns whether an account has a bot credential that is neither revoked nor expired. It reads the
+/// database, so a revocation on any node applies at once.
+#[crate::boxed]
+pub(crate) async fn has_bot_credential(runtime: &Runtime, account: &AccountId) -> Result<bool, Report> {
+    let Some(access) = runtime.databases.device_access(account).await? else {
+        return Ok(false);
+    };
+    let now_ms = clock::wall_ms();
+    let devices = access.devices.devices();
+    Ok(devices
+        .iter()
+        .filter_map(|(class, _)| access.devices.credential_of(*class))
+        .filter(|credential| credential.purpose == Purpose::Bot && credential.expires_ms > now_ms)
+        .any(|credential| !access.version.revokes(&credential.version)))
 }
 
 fn refused(code: ErrorCode, detail: &str) -> Error {

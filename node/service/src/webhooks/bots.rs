@@ -1,7 +1,8 @@
 //! The webhooks of bots. Each is served like one more device of its bot, from delivery cursors instead of the
 //! outbox.
 //!
-//! Each bot has a task on its owner node, so an endpoint that fails delays no other.
+//! Each bot has a task on its owner node, so an endpoint that fails delays no other. Like a session, a
+//! webhook receives events only while its bot has a valid credential.
 
 mod backlog;
 mod feed;
@@ -9,6 +10,7 @@ mod owned;
 mod watch;
 
 use super::request::Poster;
+use crate::accounts::credentials::has_bot_credential;
 use crate::error::Error;
 use crate::service::Service;
 use feed::{Feed, Shared};
@@ -51,7 +53,30 @@ pub fn check_url(field: &str, url: &str) -> Result<(), Error> {
     }
 }
 
+/// What an administrator sees of a bot's webhook.
+#[derive(Debug)]
+pub struct WebhookStatus {
+    /// The URL's scheme, host and port. The rest may hold a secret.
+    pub origin: String,
+    /// Whether the bot is blocked or has no valid credential.
+    pub is_paused: bool,
+}
+
 impl Service {
+    /// Returns the status of an account's webhook, if it has one.
+    #[crate::boxed]
+    pub async fn bot_webhook_status(&self, bot: &AccountId) -> Result<Option<WebhookStatus>, Error> {
+        self.accounts.require(bot).await?;
+        let databases = &self.runtime.databases;
+        let Some(webhook) = databases.bot_webhooks().await?.remove(bot) else {
+            return Ok(None);
+        };
+        let is_blocked = databases.blocked_until(bot).await?.is_some();
+        let is_paused = is_blocked || !has_bot_credential(&self.runtime, bot).await?;
+        let origin = tim_http::origin(&webhook.url).unwrap_or_default();
+        Ok(Some(WebhookStatus { origin, is_paused }))
+    }
+
     /// Sets or replaces a bot's webhook, and returns its new signing secret.
     #[crate::boxed]
     pub async fn set_bot_webhook(&self, bot: &AccountId, url: String) -> Result<String, Error> {

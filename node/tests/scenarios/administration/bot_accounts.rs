@@ -11,6 +11,7 @@ use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, http};
 use aws_lc_rs::hmac;
 use serde_json::{Value, json};
+use std::time::Duration;
 use tim_wire::extension::message::BOT;
 use tim_wire::extension::op;
 use tim_wire::structs::{business, node_kind, operation};
@@ -414,5 +415,55 @@ async fn webhook_gets_edits_and_deletions() {
             next("message.deleted").await,
             json!({"mid": message["number"], "from": from, "to": to})
         );
+    }
+}
+
+#[tim_macros::scenario]
+async fn webhook_pauses_while_its_bot_has_no_valid_credential() {
+    let endpoint = Receiver::start().await;
+    let it = Administered::start(2, "").await;
+    let bot = Bot::create(&it, "helper", Some(&endpoint)).await;
+    let alice = it.register("alice").await;
+    let path = |rest: &str| format!("/accounts/{}/{rest}", bot.id);
+    let origin = format!("http://127.0.0.1:{}", endpoint.port);
+    let revocations = [
+        vec![("DELETE", "devices/bot", Value::Null)],
+        vec![("DELETE", "sessions", Value::Null)],
+        vec![
+            ("PUT", "block", json!({"seconds": 3_600})),
+            ("DELETE", "block", Value::Null),
+        ],
+    ];
+    for (id, calls) in (1_u64..).zip(revocations) {
+        endpoint.answers(503);
+        post(&it, &alice, json!({"id": id, "peer": bot.id, "text": "queued"})).await;
+        endpoint
+            .until("a failure", |seen| !seen.requests("/hook").is_empty())
+            .await;
+        for (method, rest, body) in calls {
+            done(&it, method, &path(rest), body).await;
+        }
+        // A request that was in flight fails too.
+        it.cluster.advance(Duration::from_secs(1)).await;
+        endpoint.answers(204);
+        post(
+            &it,
+            &alice,
+            json!({"id": id + 10, "peer": bot.id, "text": "later"}),
+        )
+        .await;
+        it.cluster.advance(Duration::from_secs(20)).await;
+        assert_eq!(Value::from(endpoint.take_events()), json!([]), "revocation {id}");
+        let state = done(&it, "GET", &path("webhook"), Value::Null).await;
+        assert_eq!(state, json!({"origin": origin, "paused": true}));
+
+        done(&it, "POST", &path("bot-credentials"), json!({"device": "bot"})).await;
+        assert_eq!(
+            events(&endpoint, 2).await,
+            json!([["message.sent", "queued"], ["message.sent", "later"]])
+        );
+        endpoint.take_events();
+        let state = done(&it, "GET", &path("webhook"), Value::Null).await;
+        assert_eq!(state["paused"], false);
     }
 }

@@ -2,6 +2,7 @@
 
 use super::backlog::{Backlog, Queued};
 use super::watch::{Watch, Watches};
+use crate::accounts::credentials::has_bot_credential;
 use crate::names;
 use crate::outbox::pause;
 use crate::tim::stored_message;
@@ -32,6 +33,8 @@ const PAGE_EVENTS_MAX: u32 = 100;
 const FULL_READ_MS: u64 = 86_400_000;
 /// The shortest time between two steps that the journal causes.
 const GATHER_MS: u64 = 60;
+/// The shortest time between two checks of a bot without a credential.
+const PAUSED_CHECK_MS: u64 = 1_000;
 /// A list that keeps changing is read at no more than this many entries per millisecond.
 const LIST_ENTRIES_PER_MS: u64 = 20;
 
@@ -167,10 +170,11 @@ impl Feed {
                 return;
             }
             match self.step(&mut progress, step).await {
-                Ok(outcome) => {
+                Ok(Some(outcome)) => {
                     errors = 0;
                     schedule.finish(clock::now(), step.kind, outcome);
                 }
+                Ok(None) => self.await_credential(&progress.watch).await,
                 // A database's outage is reported elsewhere.
                 Err(_) => {
                     pause(backoff_ms(errors)).await;
@@ -199,6 +203,20 @@ impl Feed {
         .await;
     }
 
+    /// Waits until the bot may have a credential again. Issuing one changes the bot's list, which is watched.
+    #[crate::boxed]
+    async fn await_credential(&self, watch: &Watch) {
+        *self.failure.lock() = None;
+        loop {
+            watch.changed().await;
+            // After an error, the next step checks again.
+            if has_bot_credential(&self.runtime, &self.bot).await.unwrap_or(true) {
+                return;
+            }
+            pause(PAUSED_CHECK_MS).await;
+        }
+    }
+
     /// Reads what is due. It stays due after an error.
     #[crate::boxed]
     async fn read(&self, progress: &mut Progress) -> Result<(), Report> {
@@ -218,8 +236,9 @@ impl Feed {
         self.read_invitations(progress).await
     }
 
+    /// Returns `None`, and sends nothing, if events wait for a bot without a valid credential.
     #[crate::boxed]
-    async fn step(&self, progress: &mut Progress, step: Step<u64>) -> Result<Outcome<u64>, Report> {
+    async fn step(&self, progress: &mut Progress, step: Step<u64>) -> Result<Option<Outcome<u64>>, Report> {
         if let (Kind::Head, Some(deferred)) = (step.kind, step.after)
             && let dropped @ 1.. = progress.backlog.expire(deferred, clock::now())
         {
@@ -233,17 +252,21 @@ impl Feed {
         }
         let mut batch = progress.backlog.select(step);
         if step.kind == Kind::Peek && !batch.is_empty() {
-            return Ok(Outcome::Found);
+            return Ok(Some(Outcome::Found));
         }
         let events = self.with_content(&batch).await?;
         batch.truncate(events.len());
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else {
-            return Ok(Outcome::Empty);
+            return Ok(Some(Outcome::Empty));
         };
         let first = first.position;
         let last = last.position;
         let count = u32::try_from(events.len()).unwrap_or(u32::MAX);
-        Ok(match self.send(events).await {
+        // After the content was read, so that no request holds a message that was sent after a revocation.
+        if !has_bot_credential(&self.runtime, &self.bot).await? {
+            return Ok(None);
+        }
+        Ok(Some(match self.send(events).await {
             Ok(bytes) => {
                 progress.backlog.remove(first, last);
                 // The next step advances their cursors.
@@ -261,7 +284,7 @@ impl Feed {
                 let failure = refusal.failure();
                 Outcome::Failed { last, count, failure }
             }
-        })
+        }))
     }
 
     fn report_dropped(&self, dropped: usize) {
