@@ -189,4 +189,6 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await tab.at("select").selectOption("resolved");
   await press(tab, "Show");
   await expect(tab.at("#page p:has(.badge)")).toHaveText([/Actioned.*<img/, /Dismissed/]);
+  await act(tab, "Change decision", { note: "checked again" });
+  await expect(tab.at("#page p:has(.badge)")).toHaveText([/Actioned.*checked again/, /Dismissed/]);
 });

@@ -87,8 +87,30 @@ function resolve(group, label, outcome) {
 const resolutionView = ({ outcome, by, atUnixMillis, note }) =>
   element("p", "", badge(words(outcome), "good"), ` by ${by}, ${time(atUnixMillis)}. `, isolated(note ?? ""));
 
+/** @type {(report: string, earlier: NonNullable<Report["resolution"]>) => HTMLElement | ""} */
+const changeDecision = (report, { outcome, by, note }) =>
+  action("Change decision", "PUT /reports/{report}/resolution", {
+    ids: { report },
+    title: "Change the decision about this report?",
+    warning: `This replaces the decision and the note of ${by}.`,
+    fields: [
+      {
+        name: "outcome",
+        label: "Outcome",
+        value: outcome,
+        options: [
+          ["actioned", "Actioned"],
+          ["dismissed", "Dismissed"],
+        ],
+      },
+      { name: "note", label: "Note (optional)", value: note ?? "", hint: "Only administrators see it." },
+    ],
+    body: (values) => ({ ...values, replace: true }),
+    done: "The decision is changed.",
+  });
+
 /** @param {Report} report */
-async function reporterView({ reporter, reason, createdAtUnixMillis, message, comment, resolution }) {
+async function reporterView({ id, reporter, reason, createdAtUnixMillis, message, comment, resolution }) {
   const facts = [
     fact("Reporter", linkTo("accounts", await namedAccount(reporter))),
     fact("Reason", reason),
@@ -100,7 +122,7 @@ async function reporterView({ reporter, reason, createdAtUnixMillis, message, co
     element("dl", "facts", ...facts),
     ...(message ? claimsView(message) : []),
     comment ? quote("Reporter's comment", comment) : "",
-    resolution ? resolutionView(resolution) : "",
+    ...(resolution ? [resolutionView(resolution), actions(changeDecision(id, resolution))] : []),
   );
 }
 

@@ -12,11 +12,11 @@ use axum::response::{IntoResponse as _, Response};
 use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tim_catalogue::administration::NO_SUCH_REPORT;
+use tim_catalogue::administration::{NO_SUCH_REPORT, REPORT_ALREADY_RESOLVED};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_service::Service;
-use tim_store::report::{Details, Evidence, Filed, Position, Query, ReportId, Resolution};
+use tim_store::report::{Details, Evidence, Filed, IfResolved, Position, Query, ReportId, Resolution};
 use utoipa::{IntoParams, ToSchema};
 
 const LIMIT_DEFAULT: usize = 50;
@@ -135,6 +135,8 @@ pub(super) struct ReportDecision {
     outcome: ReportOutcome,
     /// A note for other administrators, at most 2,000 bytes.
     note: Option<String>,
+    /// Replaces an earlier decision and its note. Default: false.
+    replace: Option<bool>,
 }
 
 /// The latest decision about a report.
@@ -397,10 +399,21 @@ pub(super) async fn file(caller: Caller<Operate>, Path(id): Path<String>) -> Res
     Ok(response)
 }
 
+fn already_resolved(earlier: &Resolution) -> Problem {
+    let outcome = if earlier.is_actioned {
+        "actioned"
+    } else {
+        "dismissed"
+    };
+    let observed = format!("{} has already marked the report as {outcome}", earlier.by);
+    Problem::new(StatusCode::CONFLICT, &REPORT_ALREADY_RESOLVED, observed)
+}
+
 /// Resolves a report.
 ///
-/// It records the decision in place of any earlier one, deletes the report's copy of a file, and notifies no
-/// user. Ban or delete through the other routes.
+/// It records the decision, deletes the report's copy of a file, and notifies no user. Ban or delete through
+/// the other routes. Unless `replace` is set, an earlier decision stays: a request with the same outcome and
+/// no other note returns it, and any other gets 409.
 #[utoipa::path(put, path = "/api/v1/reports/{report}/resolution", tag = "reports", request_body = ReportDecision,
     operation_id = "resolveReport", params(("report" = String, Path, description = "Report ID.")),
     responses((status = 200, description = "The resolved report.", body = Report), OrProblem))]
@@ -421,14 +434,23 @@ pub(super) async fn resolve(
             &format!("longer than {NOTE_BYTES_MAX} bytes"),
         ));
     }
+    let if_resolved = if decision.replace == Some(true) {
+        IfResolved::Replace
+    } else {
+        IfResolved::Keep
+    };
     let service = Arc::clone(&caller.service);
     let tenant = caller.tenant().cloned();
     let work = async move {
         let filed = load(&service, tenant.as_ref(), &id).await?;
-        service
-            .resolve_report(&filed, &resolution)
-            .await?
-            .ok_or_else(no_such_report)
+        let resolved = service.resolve_report(&filed, &resolution, if_resolved).await?;
+        let resolved = resolved.ok_or_else(no_such_report)?;
+        if let Some(standing) = &resolved.resolution
+            && !resolution.repeats(standing)
+        {
+            return Err(already_resolved(standing));
+        }
+        Ok(resolved)
     };
     let filed = caller
         .make("resolve_report", Concerned::default(), work, subjects)

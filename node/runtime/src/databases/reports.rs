@@ -8,14 +8,14 @@ use tim_core::id::{AccountId, Slot};
 use tim_core::placement::SLOT_COUNT;
 use tim_store::Removal;
 use tim_store::report::{
-    self, AbuseReport, Filed, Filing, Listed, Position, Query, ReportId, Resolution, Terms,
+    self, AbuseReport, Filed, Filing, IfResolved, Listed, Position, Query, ReportId, Resolution, Terms,
 };
 
 forward! {
     pub fn file_report(report: &AbuseReport, terms: Terms) -> Filing
         => report::file, write(report.reporter.as_bytes());
     pub fn find_report(id: ReportId, now_ms: i64) -> Option<Filed> => report::find, read_slot(id.slot());
-    pub fn resolve_report(id: ReportId, resolution: &Resolution) -> Option<Filed>
+    pub fn resolve_report(id: ReportId, resolution: &Resolution, if_resolved: IfResolved) -> Option<Filed>
         => report::resolve, write_slot(id.slot());
     fn reports_in_range(from: Slot, query: &Query) -> (Vec<Listed>, Slot)
         => report::list_in_range, read_slot(from);

@@ -17,7 +17,7 @@ use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, Mid};
 use tim_core::rate::RateLimited;
 use tim_node_runtime::clock;
-use tim_store::report::{AbuseReport, Details, Evidence, Filed, Filing, Resolution, Terms};
+use tim_store::report::{AbuseReport, Details, Evidence, Filed, Filing, IfResolved, Resolution, Terms};
 use tim_telemetry::{attribute, counter, names};
 use tim_wire::extension::report::{COMMENT_BYTES_MAX, REASONS, TEXT_BYTES_MAX};
 use tim_wire::extension::{TimResponse, op};
@@ -111,19 +111,22 @@ fn count(event: &'static str) {
 }
 
 impl Service {
-    /// Records an administrator's decision. Returns `None` if the report has been deleted since it was read.
+    /// Records an administrator's decision, and returns the report with the one that stands. Returns `None`
+    /// if the report has been deleted since it was read.
     #[crate::boxed]
     pub async fn resolve_report(
         &self,
         filed: &Filed,
         resolution: &Resolution,
+        if_resolved: IfResolved,
     ) -> Result<Option<Filed>, Error> {
         let resolved = self
             .runtime
             .databases
-            .resolve_report(filed.id, resolution)
+            .resolve_report(filed.id, resolution, if_resolved)
             .await?;
-        if resolved.is_some() && filed.resolution.is_none() {
+        let standing = resolved.as_ref().and_then(|after| after.resolution.as_ref());
+        if standing == Some(resolution) && filed.resolution.is_none() {
             count(if resolution.is_actioned {
                 "actioned"
             } else {

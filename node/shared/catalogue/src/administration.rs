@@ -222,4 +222,14 @@ causes! {
         remedy: "finish the upgrade, remove upgrade.hold_feature_level, and repeat the request",
         severity: Stays,
     }
+
+    REPORT_ALREADY_RESOLVED = "TIM-A155" {
+        name: "report_already_resolved",
+        reason: "ReportAlreadyResolved",
+        what: "The report already has another decision.",
+        why: "An administrator has resolved it with another outcome or note.",
+        meaning: "Nothing was changed.",
+        remedy: "read the decision among the resolved reports; to overrule it, choose Change decision in the console, add --replace to tim reports resolve, or set replace in the request",
+        severity: Stays,
+    }
 }

@@ -22,7 +22,7 @@ use crate::sql::transaction::Transaction;
 use crate::tables::outbox::{self, EventBody};
 
 pub use model::{
-    AbuseReport, Details, Evidence, Filed, Filing, Position, Query, ReportId, Resolution, Terms,
+    AbuseReport, Details, Evidence, Filed, Filing, IfResolved, Position, Query, ReportId, Resolution, Terms,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -80,13 +80,14 @@ pub async fn find(
         .await
 }
 
-/// Sets or replaces a report's resolution, and returns the report. A report about a deleted account expires
-/// at once. Safe to repeat.
+/// Sets a report's resolution, and returns the report with the one that it has afterwards. A report about a
+/// deleted account expires at once. Safe to repeat.
 pub async fn resolve(
     database: &Database,
     epoch: Epoch,
     id: ReportId,
     resolution: &Resolution,
+    if_resolved: IfResolved,
 ) -> Result<Option<Filed>, StoreError> {
     database
         .transact(Access::Write, async |transaction| {
@@ -95,6 +96,9 @@ pub async fn resolve(
                 return Ok(None);
             };
             let mut filed = decode(database, &row)?;
+            if filed.resolution.is_some() && if_resolved == IfResolved::Keep {
+                return Ok(Some(filed));
+            }
             filed.resolution = Some(resolution.clone());
             row.resolved = Flag(true);
             if filed.is_account_deleted {

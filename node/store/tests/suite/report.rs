@@ -93,7 +93,7 @@ async fn reports_are_limited_per_day_and_expire(engine: Engine) {
     };
     let found = list(&database, all, &of_carol).await;
     assert_eq!(Vec::from_iter(found.iter().map(|filed| &filed.report)), [&second]);
-    report::resolve(&database, EPOCH, id, &resolution())
+    report::resolve(&database, EPOCH, id, &resolution(), report::IfResolved::Keep)
         .await
         .unwrap();
     for (domain, expected) in [(None, 1), (Some("shop"), 1), (Some("bank"), 0)] {
@@ -147,9 +147,15 @@ async fn reports_move_with_their_range_and_only_open_ones_outlast_their_subject(
     edited.details.seen_text = Some("rude words".to_owned());
     file(&source, &edited, 1).await;
     let open = list(&source, (EPOCH, HALF), &query(false)).await;
-    let resolved = report::resolve(&source, EPOCH, open[0].id, &resolution())
-        .await
-        .unwrap();
+    let resolved = report::resolve(
+        &source,
+        EPOCH,
+        open[0].id,
+        &resolution(),
+        report::IfResolved::Keep,
+    )
+    .await
+    .unwrap();
     split.finish(&store).await;
 
     assert!(

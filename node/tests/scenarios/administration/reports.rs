@@ -326,3 +326,40 @@ async fn banned_account_loses_only_its_recent_messages_in_several_steps() {
     assert_eq!(last, json!({"erased": 5, "next": null}));
     assert_eq!(alice.history_with(&bob.id).await, [old]);
 }
+
+#[tim_macros::scenario]
+async fn first_decision_stands_until_it_is_replaced_on_purpose() {
+    let it = Administered::start(2, "").await;
+    let mut alice = it.cluster.person(0, "alice").await;
+    let bob = it.register("bob").await;
+    alice.call(report(&bob, None, "spam")).await;
+    let (_, page) = it.api("GET", "/reports", Value::Null).await;
+    let path = path_of(&page["reports"][0], "/resolution");
+    let decide =
+        async |node: usize, token: &str, body: Value| it.call(node, token, ("PUT", &path), body).await;
+
+    let (one, other) = tokio::join!(
+        decide(0, &it.operate, json!({"outcome": "actioned", "note": "first"})),
+        decide(1, &it.admin, json!({"outcome": "dismissed", "note": "first"})),
+    );
+    let mut responses = [one, other];
+    responses.sort_by_key(|(status, _)| *status);
+    let [(accepted, resolved), (refused, problem)] = responses;
+    assert_eq!((accepted, refused), (200, 409), "{resolved} {problem}");
+    assert_eq!(problem["code"], "TIM-A155");
+    let by = resolved["resolution"]["by"].as_str().unwrap();
+    let detail = problem["detail"].as_str().unwrap();
+    assert!(detail.contains(&format!("{by} has already")), "{detail}");
+
+    let outcome = &resolved["resolution"]["outcome"];
+    let mut change = json!({"outcome": outcome, "note": "second"});
+    assert_eq!(decide(1, &it.admin, change.clone()).await.0, 409);
+    for note in [json!("first"), Value::Null] {
+        let repeat = json!({"outcome": outcome, "note": note});
+        assert_eq!(decide(1, &it.admin, repeat).await, (200, resolved.clone()));
+    }
+    change["replace"] = json!(true);
+    assert_eq!(decide(1, &it.admin, change).await.0, 200);
+    let (_, page) = it.api("GET", "/reports?state=resolved", Value::Null).await;
+    assert_eq!(page["reports"][0]["resolution"]["note"], "second");
+}

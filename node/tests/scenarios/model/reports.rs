@@ -117,6 +117,14 @@ impl Checker<'_> {
                 let token = subject.token(Role::Operate);
                 let body = json!({"outcome": "dismissed"});
                 assert_eq!(subject.call(site, token, ("PUT", &path), body).await.0, 200);
+                let body = json!({"outcome": "actioned"});
+                let (status, second) = subject.call(site, token, ("PUT", &path), body).await;
+                // A report about a deleted account goes with its decision.
+                check!(
+                    matches!(status, 404 | 409),
+                    "reports",
+                    "a second decision got {status}: {second}"
+                );
                 let left = self.reported_file(site, report).await;
                 check!(
                     left.is_none(),

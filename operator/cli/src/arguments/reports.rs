@@ -57,6 +57,9 @@ pub struct ResolveReportArguments {
     /// Text for other administrators
     #[arg(long, value_name = "TEXT")]
     pub note: Option<String>,
+    /// Replace an earlier decision and its note
+    #[arg(long)]
+    pub replace: bool,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub admin: AdminOptions,

@@ -39,7 +39,12 @@ pub async fn run(terminal: &Terminal, global: &Global, action: &ReportsAction) -
                 "/reports/{}/resolution",
                 utf8_percent_encode(resolve.id.trim(), NON_ALPHANUMERIC)
             );
-            let body = json!({"outcome": resolve.outcome, "note": resolve.note}).to_string();
+            let mut body = json!({"outcome": resolve.outcome, "note": resolve.note});
+            // Nodes of 0.8.0 do not know the field.
+            if resolve.replace {
+                body["replace"] = Value::Bool(true);
+            }
+            let body = body.to_string();
             let resolved = call(global, &resolve.admin, (Method::PUT, &path), &body).await?;
             json!({"reports": [resolved]})
         }

@@ -73,6 +73,21 @@ pub struct Resolution {
     pub at_ms: i64,
 }
 
+impl Resolution {
+    /// Returns whether this adds nothing to an earlier decision: it has the same outcome, and no other note.
+    #[must_use]
+    pub fn repeats(&self, earlier: &Self) -> bool {
+        self.is_actioned == earlier.is_actioned && (self.note.is_empty() || self.note == earlier.note)
+    }
+}
+
+/// What a decision does to a report that already has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IfResolved {
+    Keep,
+    Replace,
+}
+
 /// A stored report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filed {

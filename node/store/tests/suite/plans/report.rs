@@ -30,7 +30,7 @@ pub(crate) async fn work_through(database: &Database, pair: &Pair) {
         let filed = list(database, (EPOCH, Slot(0)), &open).await.remove(0);
         open.account.clone_from(&filed.report.account);
         list(database, (EPOCH, Slot(0)), &open).await;
-        report::resolve(database, EPOCH, filed.id, &resolution())
+        report::resolve(database, EPOCH, filed.id, &resolution(), report::IfResolved::Keep)
             .await
             .unwrap();
         let accused = filed.report.account.unwrap();

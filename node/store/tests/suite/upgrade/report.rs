@@ -18,7 +18,9 @@ fn slot() -> Slot {
 pub(super) async fn fill(database: &Database) {
     file(database, &report(), 0).await;
     let id = list(database, (EPOCH, slot()), &query(false)).await[0].id;
-    report::resolve(database, EPOCH, id, &resolution()).await.unwrap();
+    report::resolve(database, EPOCH, id, &resolution(), report::IfResolved::Keep)
+        .await
+        .unwrap();
 }
 
 pub(super) async fn is_as_filled(database: &Database) {
