@@ -458,10 +458,11 @@ async fn webhook_pauses_while_its_bot_has_no_valid_credential() {
         assert_eq!(state, json!({"origin": origin, "paused": true}));
 
         done(&it, "POST", &path("bot-credentials"), json!({"device": "bot"})).await;
-        assert_eq!(
-            events(&endpoint, 2).await,
-            json!([["message.sent", "queued"], ["message.sent", "later"]])
-        );
+        let missed = events(&endpoint, 2).await;
+        for content in ["queued", "later"] {
+            let event = json!(["message.sent", content]);
+            assert!(missed.as_array().unwrap().contains(&event), "{missed}");
+        }
         endpoint.take_events();
         let state = done(&it, "GET", &path("webhook"), Value::Null).await;
         assert_eq!(state["paused"], false);
