@@ -51,7 +51,7 @@ impl Exposure {
     /// Returns whether clients on this machine register without a code. A public cluster may be behind a
     /// reverse proxy, whose connections look like theirs.
     pub fn admits_local_clients(self, cluster: &TimCluster) -> bool {
-        !self.has_remote_clients() && !has_public_profile(cluster)
+        !self.has_remote_clients() && !has_profile(cluster, "public")
     }
 
     /// Returns a suffix for the image name, so that adopted nodes are replaced if they listen on other
@@ -66,13 +66,14 @@ impl Exposure {
     }
 }
 
-pub(crate) fn has_public_profile(cluster: &TimCluster) -> bool {
+/// Returns whether the inline configuration sets this `security.profile`.
+pub(crate) fn has_profile(cluster: &TimCluster, name: &str) -> bool {
     let inline = &cluster.spec.config.inline;
     let nested = inline
         .get("security")
         .and_then(|security| security.get("profile"));
     let profile = inline.get("security.profile").or(nested);
-    profile.and_then(|profile| profile.as_str()) == Some("public")
+    profile.and_then(|profile| profile.as_str()) == Some(name)
 }
 
 fn has_ipv6() -> bool {

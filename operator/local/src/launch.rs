@@ -1,7 +1,7 @@
 //! Writes a node's configuration and starts its process.
 
 use crate::directory::ClusterDirectory;
-use crate::exposure::{Exposure, has_public_profile};
+use crate::exposure::{Exposure, has_profile};
 use crate::file::{FileError, Readers, create_folder, write_if_changed};
 use crate::node_record::{Ports, ProcessInstance};
 use crate::port;
@@ -253,15 +253,14 @@ pub fn program_identity(program: &Path) -> String {
 fn for_this_machine(cluster: &TimCluster, is_public: bool) -> TimCluster {
     let mut cluster = cluster.clone();
     cluster.spec.drain.settle_seconds = 0;
-    let is_public = is_public || has_public_profile(&cluster);
+    let is_public = is_public || has_profile(&cluster, "public");
+    // This profile has open registration and no budget anyway, and a node of 0.8.0 refuses the key.
+    let needs_exemption = !is_public && !has_profile(&cluster, "compatible");
     let inline = &mut cluster.spec.config.inline;
     let plain_logs = ("telemetry", "log_json", json!(false));
-    let local_clients = [
-        ("accounts", "local_registration", json!(true)),
-        ("limits", "registrations_per_address_per_minute", json!(0)),
-    ];
-    let local_clients = local_clients.into_iter().filter(|_| !is_public);
-    for (section, key, value) in [plain_logs].into_iter().chain(local_clients) {
+    let exemption = needs_exemption.then_some(("accounts", "local_registration", json!(true)));
+    let no_limit = (!is_public).then(|| ("limits", "registrations_per_address_per_minute", json!(0)));
+    for (section, key, value) in [plain_logs].into_iter().chain(exemption).chain(no_limit) {
         let section = inline.entry(section).or_insert_with(|| json!({}));
         if let Some(section) = section.as_object_mut() {
             section.entry(key).or_insert(value);

@@ -69,6 +69,19 @@ fn rendered_configuration_is_valid() {
 }
 
 #[test]
+fn compatible_profile_omits_the_key_that_0_8_0_refuses() {
+    let mut cluster = cluster();
+    let security = json!({"profile": "compatible"});
+    cluster.spec.config.inline.insert("security".into(), security);
+    let text = sample_configuration(&cluster).unwrap();
+    assert!(!text.contains("local_registration"), "{text}");
+    assert!(
+        text.contains("registrations_per_address_per_minute = 0"),
+        "{text}"
+    );
+}
+
+#[test]
 fn public_cluster_needs_codes_and_keeps_the_registration_rate_limit() {
     let lifts_limit = |is_public| {
         let cluster = for_this_machine(&cluster(), is_public);
