@@ -53,7 +53,8 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let mut tasks = Vec::new();
     for (account, numbers) in accounts.into_iter().zip(shared.schedule.by_sender()) {
         let first_sync = behaviour::first_sync(account.number);
-        let behaviour = Behaviour::new(options.clients, first_sync);
+        let show_offset = behaviour::show_offset(account.number);
+        let behaviour = Behaviour::new(options.clients, first_sync, show_offset);
         let (stop, stopped) = oneshot::channel::<()>();
         stops.push(stop);
         let mut session = Session::new(Arc::clone(&shared), account, behaviour, numbers);

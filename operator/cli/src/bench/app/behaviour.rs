@@ -1,18 +1,21 @@
 //! Decides when a client sends `typing`, `read` and list syncs. No I/O; times count from the start of the
 //! run.
 //!
-//! The rules are those of `sendTyping` in the SDK's `messenger.ts`, its `synchronizer.ts`, and `updateRead`
-//! in the chat page's `thread_view.js`.
+//! The intervals are those of the TypeScript SDK and the chat page. A user reads direct messages as they
+//! arrive, and its room only while it shows it.
 
 use super::topology::Conversation;
 use crate::arguments::BenchClients;
 use std::collections::HashMap;
 use std::time::Duration;
 
-/// Minimum interval between consecutive `typing` requests for one conversation.
+/// Minimum interval between `typing` requests for one conversation.
 const TYPING_INTERVAL: Duration = Duration::from_secs(3);
 /// Minimum interval between `read` requests for one conversation.
 const READ_INTERVAL: Duration = Duration::from_millis(500);
+/// A user shows its room for [`SHOW_TIME`] at the start of each such period.
+const SHOW_PERIOD: Duration = Duration::from_secs(60);
+const SHOW_TIME: Duration = Duration::from_secs(15);
 /// Sync delay after a change that only the server can compute.
 const SYNC_UNKNOWN: Duration = Duration::from_millis(300);
 /// The first backoff after a failed sync.
@@ -27,11 +30,10 @@ pub(super) enum Input {
         conversation: Conversation,
         mid: i64,
     },
-    /// A message has arrived. `is_seen` if the user is looking at its conversation.
+    /// A message has arrived.
     Received {
         conversation: Conversation,
         mid: i64,
-        is_seen: bool,
     },
     /// A `changed` event.
     Changed,
@@ -51,6 +53,7 @@ pub(super) enum Request {
 #[derive(Debug, Default)]
 struct Thread {
     newest: i64,
+    next_typing: Duration,
     next_read: Duration,
 }
 
@@ -58,7 +61,8 @@ struct Thread {
 pub(super) struct Behaviour {
     clients: BenchClients,
     threads: HashMap<Conversation, Thread>,
-    last_typing: Option<(Conversation, Duration)>,
+    /// How much of its [`SHOW_PERIOD`] has passed at the start of the run.
+    show_offset: Duration,
     /// At most one per conversation.
     reads_due: Vec<(Conversation, Duration)>,
     sync_due: Option<Duration>,
@@ -68,11 +72,11 @@ pub(super) struct Behaviour {
 }
 
 impl Behaviour {
-    pub(super) fn new(clients: BenchClients, first_sync: Duration) -> Self {
+    pub(super) fn new(clients: BenchClients, first_sync: Duration, show_offset: Duration) -> Self {
         Self {
             clients,
             threads: HashMap::new(),
-            last_typing: None,
+            show_offset,
             reads_due: Vec::new(),
             sync_due: (clients != BenchClients::Bare).then_some(first_sync),
             is_syncing: false,
@@ -88,12 +92,11 @@ impl Behaviour {
 
     /// Returns the request for a keystroke, if it causes one.
     pub(super) fn keystroke(&mut self, conversation: Conversation, now: Duration) -> Option<Request> {
-        let is_recent =
-            |(last, at): (Conversation, Duration)| last == conversation && now < at + TYPING_INTERVAL;
-        if self.clients == BenchClients::Bare || self.last_typing.is_some_and(is_recent) {
+        let thread = self.threads.entry(conversation).or_default();
+        if self.clients == BenchClients::Bare || now < thread.next_typing {
             return None;
         }
-        self.last_typing = Some((conversation, now));
+        thread.next_typing = now + TYPING_INTERVAL;
         Some(Request::Typing(conversation))
     }
 
@@ -109,15 +112,12 @@ impl Behaviour {
     fn update(&mut self, input: Input, now: Duration) {
         match input {
             Input::Sent { conversation, mid } => self.add_message(conversation, mid),
-            Input::Received {
-                conversation,
-                mid,
-                is_seen,
-            } => {
+            Input::Received { conversation, mid } => {
                 self.add_message(conversation, mid);
-                if is_seen && self.reads_due.iter().all(|(other, _)| *other != conversation) {
-                    let due = self.threads.entry(conversation).or_default().next_read;
-                    self.reads_due.push((conversation, due.max(now)));
+                if self.reads_due.iter().all(|(other, _)| *other != conversation) {
+                    let allowed = self.threads.entry(conversation).or_default().next_read;
+                    let due = self.next_seen(conversation, allowed.max(now));
+                    self.reads_due.push((conversation, due));
                 }
             }
             Input::SyncSucceeded => {
@@ -138,6 +138,16 @@ impl Behaviour {
     fn add_message(&mut self, conversation: Conversation, mid: i64) {
         let thread = self.threads.entry(conversation).or_default();
         thread.newest = thread.newest.max(mid);
+    }
+
+    /// Returns the first moment from `time` on at which the user sees a conversation's messages.
+    fn next_seen(&self, conversation: Conversation, time: Duration) -> Duration {
+        let nanoseconds = (time + self.show_offset).as_nanos() % SHOW_PERIOD.as_nanos();
+        let passed = Duration::from_nanos(nanoseconds as u64);
+        match conversation {
+            Conversation::Room(_) if passed >= SHOW_TIME => time + (SHOW_PERIOD - passed),
+            Conversation::Room(_) | Conversation::Direct(..) => time,
+        }
     }
 
     /// Returns the longest time from an input to the next sync.
@@ -181,6 +191,12 @@ pub(super) fn first_sync(account: usize) -> Duration {
     SYNC_PERIODIC.mul_f64((account as f64 * GOLDEN_RATIO).fract())
 }
 
+/// Staggers the times at which the accounts show their rooms. The factor differs from that of
+/// [`first_sync`], so that a sync does not always coincide with opening the room.
+pub(super) fn show_offset(account: usize) -> Duration {
+    SHOW_PERIOD.mul_f64((account as f64 * std::f64::consts::SQRT_2).fract())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -192,28 +208,24 @@ mod tests {
         Duration::from_millis(milliseconds)
     }
 
-    fn received(mid: i64, is_seen: bool) -> Input {
-        Input::Received {
-            conversation: ROOM,
-            mid,
-            is_seen,
-        }
+    fn received(conversation: Conversation, mid: i64) -> Input {
+        Input::Received { conversation, mid }
     }
 
     fn app() -> Behaviour {
-        Behaviour::new(BenchClients::App, SYNC_PERIODIC)
+        Behaviour::new(BenchClients::App, SYNC_PERIODIC, at(0))
     }
 
     #[test]
     fn bare_client_sends_no_requests() {
-        let mut bare = Behaviour::new(BenchClients::Bare, at(0));
-        bare.handle(received(1, true), at(0));
+        let mut bare = Behaviour::new(BenchClients::Bare, at(0), at(0));
+        bare.handle(received(ROOM, 1), at(0));
         assert_eq!((bare.keystroke(ROOM, at(0)), bare.deadline()), (None, None));
     }
 
     #[test]
     fn bare_client_syncs_once_in_a_burst() {
-        let mut bare = Behaviour::new(BenchClients::Bare, at(0));
+        let mut bare = Behaviour::new(BenchClients::Bare, at(0), at(0));
         bare.sync_at(at(10));
         assert_eq!((bare.poll(at(9)), bare.poll(at(10))), (None, Some(Request::Sync)));
         bare.handle(Input::SyncFailed, at(20));
@@ -221,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn typing_is_throttled_until_the_conversation_changes() {
+    fn typing_is_throttled_per_conversation() {
         let mut app = app();
         let keystrokes = [
             (ROOM, 0),
@@ -231,18 +243,16 @@ mod tests {
             (ROOM, 3_002),
         ];
         let sent = keystrokes.map(|(conversation, time)| app.keystroke(conversation, at(time)).is_some());
-        assert_eq!(sent, [true, false, true, true, true]);
+        assert_eq!(sent, [true, false, true, true, false]);
     }
 
     #[test]
     fn seen_messages_are_read_at_most_twice_a_second() {
         let mut app = app();
-        app.handle(received(1, false), at(0));
-        assert_eq!(app.poll(at(0)), None);
-        app.handle(received(2, true), at(100));
+        app.handle(received(ROOM, 2), at(100));
         assert_eq!(app.poll(at(100)), Some(Request::Read(ROOM, 2)));
-        app.handle(received(3, true), at(200));
-        app.handle(received(4, true), at(300));
+        app.handle(received(ROOM, 3), at(200));
+        app.handle(received(ROOM, 4), at(300));
         assert_eq!((app.poll(at(599)), app.deadline()), (None, Some(at(600))));
         assert_eq!(
             (app.poll(at(600)), app.poll(at(600))),
@@ -251,13 +261,41 @@ mod tests {
     }
 
     #[test]
+    fn hidden_room_is_read_when_it_is_shown_again() {
+        // The room is shown until second 5, and again from second 50.
+        let mut app = Behaviour::new(BenchClients::App, SYNC_PERIODIC, at(10_000));
+        app.handle(received(ROOM, 1), at(4_999));
+        assert_eq!(app.poll(at(4_999)), Some(Request::Read(ROOM, 1)));
+        app.handle(received(ROOM, 2), at(5_000));
+        app.handle(received(ROOM, 3), at(20_000));
+        app.handle(received(DIRECT, 7), at(20_000));
+        assert_eq!(app.poll(at(20_000)), Some(Request::Read(DIRECT, 7)));
+        assert_eq!((app.poll(at(49_999)), app.deadline()), (None, Some(at(50_000))));
+        assert_eq!(app.poll(at(50_000)), Some(Request::Read(ROOM, 3)));
+    }
+
+    #[test]
+    fn about_a_quarter_of_each_room_shows_it() {
+        for now in (0..60).map(Duration::from_secs) {
+            let shows = |account: &usize| {
+                let client = Behaviour::new(BenchClients::App, SYNC_PERIODIC, show_offset(*account));
+                client.next_seen(ROOM, now) == now
+            };
+            for first in (0..1_024).step_by(16) {
+                let count = (first..first + 16).filter(shows).count();
+                assert!(count.abs_diff(4) <= 2, "{count} from account {first} at {now:?}");
+            }
+        }
+    }
+
+    #[test]
     fn app_client_types_and_reads_without_syncing() {
-        let mut client = Behaviour::new(BenchClients::App, SYNC_PERIODIC);
+        let mut client = app();
         let sent = Input::Sent {
             conversation: DIRECT,
             mid: 1,
         };
-        for input in [sent, received(2, true)] {
+        for input in [sent, received(ROOM, 2)] {
             client.handle(input, at(0));
         }
         assert_eq!(client.keystroke(ROOM, at(0)), Some(Request::Typing(ROOM)));
@@ -273,7 +311,7 @@ mod tests {
             (Input::SyncFailed, 5_000),
             (Input::SyncSucceeded, 60_000),
         ] {
-            let mut client = Behaviour::new(BenchClients::App, at(0));
+            let mut client = Behaviour::new(BenchClients::App, at(0), at(0));
             assert_eq!(client.poll(at(0)), Some(Request::Sync));
             client.handle(Input::SyncSucceeded, at(0));
             client.handle(input, at(0));

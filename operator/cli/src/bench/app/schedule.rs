@@ -1,4 +1,4 @@
-//! The messages of a run: a fixed rate per phase, and a random sender and conversation for each.
+//! The messages of a run: a fixed number per phase, each with a random time, sender and conversation.
 
 use super::options::AppOptions;
 use super::topology::{Conversation, Topology};
@@ -33,19 +33,17 @@ impl Schedule {
     pub(super) fn random(options: &AppOptions) -> Self {
         let topology = options.topology;
         let mut ends = Vec::new();
-        let mut times = Vec::new();
-        let mut start = TYPING_TIME;
+        let mut rate = options.phases.first().map_or(0, |phase| phase.rate);
+        let mut times = at_random(rate, TYPING_TIME, WARM_UP);
         let mut end = WARM_UP;
-        let mut rate = 0;
         for phase in &options.phases {
+            rate = phase.rate;
+            times.extend(at_random(rate, end, end + phase.duration));
             end += phase.duration;
             ends.push(end);
-            times.extend(evenly(phase.rate, start, end));
-            start = end;
-            rate = phase.rate;
         }
         let n_sent = times.len();
-        times.extend(evenly(rate, end, end + TYPING_TIME));
+        times.extend(at_random(rate, end, end + TYPING_TIME));
         let mut random = rand::rng();
         let plan = |due: Duration| {
             let sender = random.random_range(0..topology.accounts);
@@ -92,10 +90,14 @@ impl Schedule {
     }
 }
 
-/// Returns `rate` times per second from `start` until `end`.
-fn evenly(rate: u32, start: Duration, end: Duration) -> impl Iterator<Item = Duration> {
+/// Returns `rate` times per second from `start` until `end`, in order. They are independent of each other,
+/// like those of real users, because even gaps would hide both queueing and batching.
+fn at_random(rate: u32, start: Duration, end: Duration) -> Vec<Duration> {
     let count = ((end - start) * rate).as_secs_f64().ceil() as u64;
-    (0..count).map(move |number| start + Duration::from_secs(number) / rate)
+    let mut random = rand::rng();
+    let mut times: Vec<Duration> = (0..count).map(|_| random.random_range(start..end)).collect();
+    times.sort_unstable();
+    times
 }
 
 #[cfg(test)]
@@ -132,12 +134,27 @@ mod tests {
     }
 
     #[test]
+    fn messages_are_in_order_and_have_random_gaps() {
+        let schedule = schedule(&[(100, 50), (100, 48)]);
+        let times: Vec<Duration> = schedule.messages.iter().map(|message| message.typed_at).collect();
+        assert!(times.is_sorted());
+        let mean_gap = Duration::from_millis(10);
+        let n_long = times
+            .windows(2)
+            .filter(|pair| pair[1] - pair[0] > mean_gap)
+            .count();
+        // Of 10,000 exponential gaps, 3,679 exceed their mean. This allows over ten standard deviations.
+        assert!((3_150..4_200).contains(&n_long), "{n_long}");
+    }
+
+    #[test]
     fn measurement_has_the_rate_and_half_goes_to_rooms() {
         let schedule = schedule(&[(300, 30)]);
         let numbers = || 0..schedule.messages.len();
         let sent = numbers().filter(|number| schedule.sent_at(*number) >= Some(WARM_UP));
-        let typed = numbers().filter(|number| schedule.typed_at(*number) >= WARM_UP);
-        assert_eq!((sent.count(), typed.count()), (9_000, 9_000));
+        let last_second = schedule.ends[0] - TYPING_TIME..schedule.ends[0];
+        let typed_last = numbers().filter(|number| last_second.contains(&schedule.typed_at(*number)));
+        assert_eq!((sent.count(), typed_last.count()), (9_000, 300));
         let is_to_room = |message: &&Planned| message.conversation == schedule.topology.room(message.sender);
         // Ten standard deviations around half of 9,600.
         assert!((4_300..5_300).contains(&schedule.messages.iter().filter(is_to_room).count()));

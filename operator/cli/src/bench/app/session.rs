@@ -25,10 +25,6 @@ use tim_client::wire::structs::operation;
 use tim_client::{Client, Event, Events, RequestError, SendError, Sent};
 use tokio::sync::oneshot;
 
-/// The share of room messages that arrive while the user is looking at the room. It sees every direct
-/// message.
-const SEEN_IN_ROOM: f64 = 0.25;
-
 /// State shared by all sessions.
 pub(super) struct Shared {
     pub(super) schedule: Schedule,
@@ -412,15 +408,7 @@ impl Session {
         let due = shared.due(number);
         shared.sample(due, |samples| samples.delivery.record(now.saturating_sub(due)));
         shared.sample(now, |samples| samples.delivered += 1);
-        let is_seen = matches!(conversation, Conversation::Direct(..)) || rand::random_bool(SEEN_IN_ROOM);
-        self.behaviour.handle(
-            Input::Received {
-                conversation,
-                mid,
-                is_seen,
-            },
-            now,
-        );
+        self.behaviour.handle(Input::Received { conversation, mid }, now);
     }
 }
 

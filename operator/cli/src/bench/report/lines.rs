@@ -181,12 +181,14 @@ fn phase_line(phase: &PhaseFigures) -> String {
     let delivery = phase
         .delivery
         .map(|times| format!("   delivery p99 {:.2} ms", times.p99_milliseconds));
+    let per_message = |number: u64| number as f64 / phase.stored.max(1) as f64;
     format!(
-        "phase     {:.0} of {} per second for {:.1} s   {:.1} events per message{}",
+        "phase     {:.0} of {} per second for {:.1} s   {:.1} deliveries and {:.1} events per message{}",
         per(phase.stored, phase.seconds),
         phase.rate,
         phase.seconds,
-        phase.events as f64 / phase.stored.max(1) as f64,
+        per_message(phase.delivered),
+        per_message(phase.events),
         delivery.unwrap_or_default()
     )
 }
@@ -376,6 +378,16 @@ mod tests {
             checks.violations(),
             ["2 wrong list entries", "1 wrong read positions"]
         );
+        let phase = PhaseFigures {
+            rate: 2,
+            seconds: 1.0,
+            stored: 2,
+            refused: 0,
+            delivered: 16,
+            events: 25,
+            delivery: None,
+            requests: Vec::new(),
+        };
         let requests = vec![RequestFigures {
             kind: "read".into(),
             count: 5,
@@ -390,13 +402,14 @@ mod tests {
                 checks,
                 app: Some(AppFigures {
                     requests,
-                    phases: Vec::new(),
+                    phases: vec![phase],
                 }),
                 ..Figures::default()
             },
         );
         for part in [
             "2.50 read",
+            "8.0 deliveries and 12.5 events per message",
             "p99 7.00 ms",
             "2 of 5 read (last: overloaded)",
             "2 wrong entries",
