@@ -7,9 +7,11 @@ from pathlib import Path
 
 from .app_load import (
     COLUMNS,
+    DELIVERY_P99,
     RAMP_FACTOR,
     RAMP_STEPS_MAX,
     RAMP_WARM_UP,
+    TOTAL_CPU,
     Phase,
     Step,
     ramp,
@@ -18,12 +20,15 @@ from .app_load import (
 from .deployment import Shape, in_parallel
 from .interference import report_interference
 from .results import Results, Rows, header, row
-from .servers import Server, local_clusters, repeat_on, single_node
+from .servers import BASELINE, CURRENT, Server, local_clusters, repeat_on, single_node
+from .support import times
 
 DEFAULT_RATES = [100, 300]
 STATEMENT_CHARACTERS_MAX = 160
 # The steps that find the start of the search for the highest rate are this much shorter than a run.
 ESTIMATE_DIVISOR = 10
+# Keeps the clients' last syncs and logouts out of the last sample.
+COOL_DOWN = "1s"
 
 
 def run_at(server: Server, rates: list[int], arguments: str = "") -> list[Phase]:
@@ -31,7 +36,9 @@ def run_at(server: Server, rates: list[int], arguments: str = "") -> list[Phase]
     options = server.options
     steps = [Step(f"{rate:,}/s", rate, f"{options.seconds}s") for rate in rates]
     warm_up = [Step("Warm-up", max(1, rates[0] // 2), RAMP_WARM_UP)] if server.host.limits else []
-    return run_app(server, f"--clients {options.clients} {arguments}", warm_up + steps)[len(warm_up) :]
+    cool_down = Step("Cool-down", rates[-1], COOL_DOWN)
+    phases = run_app(server, f"--clients {options.clients} {arguments}", [*warm_up, *steps, cool_down])
+    return phases[len(warm_up) : len(warm_up) + len(steps)]
 
 
 def report_statements(server: Server, run: Phase) -> None:
@@ -46,6 +53,17 @@ def fixed_rates(server: Server) -> Rows:
         if server.options.top_statements:
             report_statements(server, phase)
         yield phase.step.title, phase.values()
+
+
+def report_ratios(results: Results) -> None:
+    """Compares the medians of the cases that both builds have completed."""
+    columns = (TOTAL_CPU, DELIVERY_P99)
+    header(f"{CURRENT} against {BASELINE.lower()}", "CPU time per message", "Delivery p99")
+    for case in results.cases:
+        name = case.removeprefix(f"{CURRENT}, ")
+        baseline = f"{BASELINE}, {name}"
+        if baseline in results.cases and all(results.values(each, column) for each in (case, baseline) for column in columns):
+            row(name, *(times(results.median(case, column), results.median(baseline, column)) for column in columns))
 
 
 def estimate(server: Server) -> int:
@@ -105,7 +123,9 @@ def app(options: argparse.Namespace, root: Path) -> None:
     with local_clusters(options, root, *shapes) as servers:
         in_parallel(Server.seed_users, servers)
         if options.rates:
-            repeat_on(servers, fixed_rates)
+            results = repeat_on(servers, fixed_rates)
+            if options.baseline:
+                report_ratios(results)
         for queries in options.beside:
             report_interference(servers, queries)
         if options.highest_rate:

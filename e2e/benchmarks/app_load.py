@@ -1,7 +1,7 @@
 """Runs `tim bench app` in phases, and turns each into a table row."""
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from .costs import Costs
@@ -17,6 +17,7 @@ RAMP_FACTOR = 1.1
 # Lets the work that follows the set-up end, which a limited server would otherwise do during the first steps.
 RAMP_WARM_UP = "12s"
 RAMP_STEPS_MAX = 20
+TOTAL_CPU, DELIVERY_P99 = "Node and database CPU, ms", "Delivery p99, ms"
 
 
 @dataclass(frozen=True)
@@ -47,9 +48,9 @@ class Phase:
     def cpu_milliseconds(self, *processes: str) -> float:
         return self.per_message(1e3 * sum(self.costs.seconds[process] for process in processes))
 
-    def statements(self, prefix: str = "") -> float:
-        calls = [count for text, count in self.costs.calls.items() if text.startswith(prefix)]
-        return self.per_message(sum(calls)) if calls else math.nan
+    def counted(self, counts: Mapping[str, float]) -> float:
+        """Returns their sum per message, or NaN without any."""
+        return self.per_message(sum(counts.values())) if counts else math.nan
 
     def request(self, kind: str) -> Figures:
         return next(each for each in self.figures["requests"] if each["kind"] == kind)
@@ -67,7 +68,7 @@ class Phase:
 COLUMNS: dict[str, Callable[[Phase], float]] = {
     "Offered/s": lambda phase: phase.step.rate,
     "Stored/s": Phase.rate,
-    "Delivery p99, ms": Phase.p99,
+    DELIVERY_P99: Phase.p99,
     "Read p99, ms": lambda phase: percentile(phase.request("read")["latency"]),
     "Sync p99, ms": lambda phase: percentile(phase.request("sync")["latency"]),
     "Refused messages": lambda phase: phase.figures["refused"],
@@ -76,11 +77,15 @@ COLUMNS: dict[str, Callable[[Phase], float]] = {
     "Per message: deliveries": lambda phase: phase.per_message(phase.figures["delivered"]),
     "Requests": lambda phase: phase.per_message(phase.requests("count")),
     "Events": lambda phase: phase.per_message(phase.figures["events"]),
+    TOTAL_CPU: lambda phase: phase.cpu_milliseconds("node", "database"),
     "Node CPU, ms": lambda phase: phase.cpu_milliseconds("node"),
     "Database CPU, ms": lambda phase: phase.cpu_milliseconds("database") or math.nan,
     "Generator CPU, ms": lambda phase: phase.cpu_milliseconds("generator"),
-    "Statements": Phase.statements,
-    "Transactions": lambda phase: phase.statements("BEGIN"),
+    "Statements": lambda phase: phase.counted(phase.costs.calls),
+    "Write transactions": lambda phase: phase.per_message(phase.costs.total("tim_database_write_duration_seconds_count")),
+    "Round trips": lambda phase: phase.counted(phase.costs.database_packets),
+    "Packets to clients": lambda phase: phase.counted(phase.costs.client_packets),
+    "Peer writes": lambda phase: phase.per_message(phase.costs.total("tim_peer_writes")),
     "Peer packets": lambda phase: phase.per_message(sum(phase.costs.packets.values())),
 }
 

@@ -23,22 +23,32 @@ class Costs:
     # By the statement's text.
     calls: Mapping[str, float]
     milliseconds: Mapping[str, float]
-    # By peer connection.
+    # By connection: between nodes, to clients and to databases.
     packets: Mapping[str, float]
+    client_packets: Mapping[str, float]
+    database_packets: Mapping[str, float]
     # By name and labels.
     metrics: Mapping[str, float]
     # Of the largest node, at the later moment.
     resident_bytes: int
 
     def since(self, before: "Costs") -> "Costs":
+        # A closed connection takes its count with it.
+        have_clients_stayed = before.client_packets.keys() <= self.client_packets.keys()
         return Costs(
             gains(self.seconds, before.seconds),
             gains(self.calls, before.calls),
             gains(self.milliseconds, before.milliseconds),
             gains(self.packets, before.packets),
+            gains(self.client_packets, before.client_packets) if have_clients_stayed else {},
+            gains(self.database_packets, before.database_packets),
             gains(self.metrics, before.metrics),
             self.resident_bytes,
         )
+
+    def total(self, prefix: str) -> float:
+        """Returns the sum of the series that begin with this."""
+        return sum(value for key, value in self.metrics.items() if key.startswith(prefix))
 
     def by_label(self, metric: str) -> dict[str, float]:
         """Returns the values of a metric that has one label."""
@@ -60,6 +70,9 @@ def sample(server: Server, nodes: list[Node], seconds: dict[str, float]) -> Cost
             calls[each.text] += each.calls
             milliseconds.update({each.text: each.milliseconds})
     packets = usage.packets_sent([node.ports["peer"] for node in nodes])
+    to_clients = usage.packets_from([node.ports["client"] for node in nodes])
+    to_databases = usage.packets_to([database.port for database in server.databases])
     for series in in_parallel(Node.series, nodes):
         metrics.update(series)
-    return Costs(seconds, calls, milliseconds, packets, metrics, max(usage.resident_bytes(n.pid) for n in nodes))
+    resident_bytes = max(usage.resident_bytes(node.pid) for node in nodes)
+    return Costs(seconds, calls, milliseconds, packets, to_clients, to_databases, metrics, resident_bytes)

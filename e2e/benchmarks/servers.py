@@ -11,7 +11,7 @@ from pathlib import Path
 
 from .databases import Postgres
 from .deployment import NAME, Deployment, Node, Shape, deployed, install
-from .results import Rows, repeat, row
+from .results import Results, Rows, repeat, row
 from .seed import Accounts, import_records
 from .statements import StatementCounter
 from .support import Figures
@@ -81,7 +81,7 @@ def require_success(servers: list[Server]) -> None:
         sys.exit(f"{count} case(s) of the current build failed; see the rows above.")
 
 
-def repeat_on(servers: list[Server], measure: Callable[[Server], Rows]) -> None:
+def repeat_on(servers: list[Server], measure: Callable[[Server], Rows]) -> Results:
     """The servers take turns, so that a slow phase of the machine affects them alike."""
 
     def measure_each() -> Rows:
@@ -90,7 +90,7 @@ def repeat_on(servers: list[Server], measure: Callable[[Server], Rows]) -> None:
                 for case, values in measure(server):
                     yield f"{server.name}: {case}", values
 
-    repeat(servers[0].options.runs, measure_each)
+    return repeat(servers[0].options.runs, measure_each)
 
 
 def single_node(options: argparse.Namespace) -> Shape:

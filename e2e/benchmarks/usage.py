@@ -51,13 +51,25 @@ def packets_sent(ports: list[int]) -> dict[str, int]:
     return tcp_counter("data_segs_out", ports)
 
 
+def packets_from(ports: list[int]) -> dict[str, int]:
+    """Like `packets_sent`, for the ends that listen."""
+    return tcp_counter("data_segs_out", ports, ("sport",))
+
+
+def packets_to(ports: list[int]) -> dict[str, int]:
+    """Like `packets_sent`, for the ends that have connected."""
+    return tcp_counter("data_segs_out", ports, ("dport",))
+
+
 def bytes_sent(ports: list[int]) -> dict[str, int]:
     """Like `packets_sent`, for their payload."""
     return tcp_counter("bytes_acked", ports)
 
 
-def tcp_counter(name: str, ports: list[int]) -> dict[str, int]:
-    condition = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
+def tcp_counter(name: str, ports: list[int], ends: tuple[str, ...] = ("sport", "dport")) -> dict[str, int]:
+    if not ports:
+        return {}
+    condition = " or ".join(f"{end} = :{port}" for port in ports for end in ends)
     text = run("ss", "-tinHO", "state", "established", f"( {condition} )")
     found = re.findall(rf"(\S+:\d+) +(\S+:\d+) .*\b{name}:(\d+)", text)
     return {f"{local} {remote}": int(count) for local, remote, count in found}
