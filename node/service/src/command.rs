@@ -98,6 +98,11 @@ fn message_path(operation: Operation) -> Option<WritePath> {
 pub struct Body(pub(crate) Box<TimMessage>);
 
 impl Body {
+    /// Replaces the [`client_id`](Self::client_id).
+    pub fn set_client_id(&mut self, id: i64) {
+        self.0.id = Some(id);
+    }
+
     /// The ID by which the sender's retries are recognised.
     pub fn client_id(&self) -> Option<i64> {
         self.0.id.filter(|id| *id != 0)

@@ -192,6 +192,12 @@ impl Streams {
 }
 
 impl Writer {
+    /// Returns whether its ID already names a message, so that it stores nothing.
+    #[must_use]
+    pub fn is_repeat(&self) -> bool {
+        self.shared.repeated.is_some()
+    }
+
     /// Adds `text` after the first `offset` bytes, and relays it. Repeating a failed call gives the same
     /// error.
     pub fn append(&self, offset: usize, text: &str) -> Result<(), Error> {

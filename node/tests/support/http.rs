@@ -43,7 +43,8 @@ pub async fn exchange(port: u16, method: &str, path: &str, headers: &[(&str, &st
     send(port, method, path, headers, &[]).await
 }
 
-async fn send(
+/// Sends a request, and returns the whole response.
+pub async fn send(
     port: u16,
     method: &str,
     path: &str,

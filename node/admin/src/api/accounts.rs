@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Params, Path};
-use super::idempotency::{IdempotencyKey, Replay};
+use super::idempotency::{Effect, IdempotencyKey, KeyUse, Replay, Replayable, key_reused};
 use super::identifiers::AccountIdentifier;
 use super::lists::{self, AccountPage, AccountQuery};
 use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Operate, Read};
@@ -13,11 +13,12 @@ use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_node_service::Error;
+use tim_core::id::AccountId;
 use tim_node_service::accounts::refuse_self_registered;
 use tim_node_service::profiles::SERVER_KEYS;
-use tim_wire::TimUserBean;
+use tim_node_service::{Error, Service};
 use tim_wire::extension::profile::{DEACTIVATED, HANDLE, NAME_LOCKED};
+use tim_wire::{TimAuth, TimUserBean};
 use utoipa::ToSchema;
 
 const DISPLAY_NAME_BYTES_MAX: usize = 256;
@@ -190,8 +191,7 @@ impl From<TimUserBean> for Profile {
     operation_id = "registerAccount", responses((status = 201, description = "The ID of the new account.", body = Account), OrProblem))]
 pub(super) async fn register(
     caller: Caller<Admin>,
-    IdempotencyKey(key): IdempotencyKey,
-    Body(given): Body<Registration>,
+    Replayable(replay, given): Replayable<Registration>,
 ) -> Result<(StatusCode, Json<Account>), Problem> {
     let service = Arc::clone(&caller.service);
     let id = operations::id_of(&service, &given.name, given.domain.as_deref());
@@ -206,18 +206,42 @@ pub(super) async fn register(
             &format!("longer than {DISPLAY_NAME_BYTES_MAX} bytes"),
         ));
     }
-    let work = async move {
-        match service.accounts.create_named(&auth, display_name).await {
-            Err(Error::AccountExists) if key.is_some() => {
-                let earlier = operations::owner(&service, &auth).await?;
-                Ok(earlier.ok_or(Error::AccountExists)?.account)
+    let work = replay.derive(&caller.service, move |used| async move {
+        let created = service.accounts.create_named(&auth, display_name.clone()).await;
+        match (created, used) {
+            (Err(Error::AccountExists), Some(used)) => {
+                let account = registered_earlier(&service, &auth, display_name, used).await?;
+                Ok((account, Effect::verbatim(true)))
             }
-            created => Ok(created?),
+            (created, _) => Ok((created?, Effect::verbatim(false))),
         }
-    };
+    });
     let account = caller.change("register_account", id.as_ref(), work).await?;
     let account = AccountIdentifier::from(&account);
     Ok((StatusCode::CREATED, Json(Account { account })))
+}
+
+/// Returns the existing account of a registration with a key. Only the password proves that it is the same.
+#[crate::boxed]
+async fn registered_earlier(
+    service: &Service,
+    auth: &TimAuth,
+    display_name: Option<String>,
+    used: KeyUse,
+) -> Result<AccountId, Problem> {
+    let is_known = used.earlier.is_some();
+    let account = match operations::owner(service, auth).await? {
+        Some(owner) => owner.account,
+        None if is_known => return Err(key_reused("password")),
+        None => return Err(Error::AccountExists.into()),
+    };
+    if is_known
+        && display_name.is_some()
+        && operations::profile(service, &account).await?.nick_name != display_name
+    {
+        return Err(key_reused("displayName"));
+    }
+    Ok(account)
 }
 
 /// Looks up an account ID by login name or, without `name`, lists the accounts that are not bots.

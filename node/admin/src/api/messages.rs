@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Body, Path};
-use super::idempotency::IdempotencyKey;
+use super::idempotency::{Effect, IdempotencyKey, KeyUse, Replayable, key_reused};
 use super::identifiers::AccountIdentifier;
 use crate::access::{AccountRef, Admin, Caller, Concerned, Operate};
 use crate::operations::{self, TARGETS_MAX};
@@ -14,7 +14,8 @@ use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_node_service::tim;
+use tim_core::id::AccountId;
+use tim_node_service::{Service, tim};
 use tim_wire::TimMessage;
 use utoipa::ToSchema;
 
@@ -112,23 +113,33 @@ impl Untold {
     responses((status = 200, description = "The number of successful recipients, and any failures.", body = ToldAccounts), OrProblem))]
 pub(super) async fn tell(
     caller: Caller<Operate>,
-    key: IdempotencyKey,
-    Body(mut given): Body<SystemMessage>,
+    Replayable(replay, mut given): Replayable<SystemMessage>,
 ) -> Result<Json<ToldAccounts>, Problem> {
-    given.id = given.id.or_else(|| key.message_id());
+    let replay = replay.unless(given.id.is_some());
+    given.id = given.id.or(replay.message_id());
     let accounts = std::mem::take(&mut given.accounts);
     if !(1..=TARGETS_MAX).contains(&accounts.len()) {
         let observed = format!("{} accounts; valid: 1 to {TARGETS_MAX}", accounts.len());
         return Err(Problem::field("accounts", &observed));
     }
-    let message = given.message()?;
+    let mut message = given.message()?;
     let recipients = caller.recipients("accounts", &accounts).await?;
     let count = recipients.visible.len();
     let mut concerned = Concerned::from(&recipients.visible[..]);
     for account in &recipients.missing {
         concerned = concerned.account(account);
     }
-    let work = operations::tell(Arc::clone(&caller.service), recipients.visible, message);
+    let service = Arc::clone(&caller.service);
+    let visible = recipients.visible;
+    let work = replay.derive(&caller.service, move |used| async move {
+        let mut is_repeat = false;
+        if let Some(used) = used {
+            message.set_client_id(used.message_id());
+            is_repeat = was_sent(&service, &visible, &message, used).await?;
+        }
+        let failed = operations::tell(service, visible, message).await?;
+        Ok((failed, Effect::verbatim(is_repeat)))
+    });
     let failed = caller.change("send_system_message", concerned, work).await?;
     let told = count - failed.len();
     let mut untold = Vec::new();
@@ -139,6 +150,27 @@ pub(super) async fn tell(
         untold.push(Untold::new(account.into(), &Problem::no_such_account()));
     }
     Ok(Json(ToldAccounts { told, untold }))
+}
+
+/// Returns whether the key's message has been sent before, and fails if that had other content. The first
+/// recipient who has got it decides. For a key that seems new, only one is checked.
+#[crate::boxed]
+async fn was_sent(
+    service: &Service,
+    recipients: &[AccountId],
+    message: &tim_node_service::Body,
+    used: KeyUse,
+) -> Result<bool, Problem> {
+    let checked = if used.earlier.is_some() { TARGETS_MAX } else { 1 };
+    for to in recipients.iter().take(checked) {
+        match service.send_path.equals_system_message(to, message).await {
+            Ok(Some(true)) => return Ok(true),
+            Ok(Some(false)) => return Err(key_reused("its content")),
+            // A recipient whose database is down is reported when the message is sent.
+            Ok(None) | Err(_) => {}
+        }
+    }
+    Ok(false)
 }
 
 /// Sends a message on behalf of a connection.

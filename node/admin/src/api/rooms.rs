@@ -4,7 +4,7 @@
 use super::OrProblem;
 use super::blocks::Page;
 use super::body::{Body, Params, Path};
-use super::idempotency::IdempotencyKey;
+use super::idempotency::{Effect, IdempotencyKey, Replayable, key_reused};
 use super::identifiers::{AccountIdentifier, RoomIdentifier, identifiers};
 use crate::access::{AccountRef, Actor, Caller, Concerned, Operate, Read, RoomRef};
 use crate::operations::rooms::{self, About};
@@ -194,8 +194,7 @@ impl RoomChange {
     operation_id = "createRoom", responses((status = 201, description = "The ID of the new room.", body = RoomId), OrProblem))]
 pub(super) async fn create(
     mut caller: Caller<Operate>,
-    IdempotencyKey(key): IdempotencyKey,
-    Body(given): Body<NewRoom>,
+    Replayable(replay, given): Replayable<NewRoom>,
 ) -> Result<(StatusCode, Json<RoomId>), Problem> {
     if given.topic.is_empty() {
         return Err(Problem::field("topic", "a string is required"));
@@ -207,15 +206,26 @@ pub(super) async fn create(
     let founder = Principal::administered(account.clone(), given.domain);
     let private = given.private.unwrap_or(true);
     let service = Arc::clone(&caller.service);
-    let work = async move {
-        let Some(key) = key else {
-            return rooms::create(service, founder, given.topic, private).await;
+    let topic = given.topic;
+    let work = replay.derive(&caller.service, move |used| async move {
+        let Some(used) = used else {
+            let room = rooms::create(service, founder, topic, private).await?;
+            return Ok((room, Effect::verbatim(false)));
         };
-        let send_path = &service.send_path;
-        Ok(send_path
-            .create_room_once(&founder, &key, given.topic, private)
-            .await?)
-    };
+        let created = service
+            .send_path
+            .create_room_once(&founder, &used.key, topic.clone(), private);
+        let (room, is_repeat) = created.await?;
+        if is_repeat && let Some(stored) = service.access.room(&room).await? {
+            if stored.private != private {
+                return Err(key_reused("private"));
+            }
+            if stored.profile.topic.as_ref() != Some(&topic) {
+                return Err(key_reused("topic, or the room's topic has changed since"));
+            }
+        }
+        Ok((room, Effect::verbatim(is_repeat)))
+    });
     let made = caller.make("create_room", &account, work, |concerned, room| {
         concerned.room(room.as_str())
     });

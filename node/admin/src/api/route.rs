@@ -1,5 +1,6 @@
 //! One route of the admin API.
 
+use super::idempotency::Replayed;
 use super::identifiers::ids_in_response;
 use crate::access::names::NamesWanted;
 use crate::access::{Actor, ActorWithPeer, AdminState, Bots, Caller, Needs, Scope, started};
@@ -129,11 +130,13 @@ fn serve(route: Arc<str>, filter: MethodFilter, handler: AnyHandler) -> MethodRo
         move |State(state): State<AdminState>, mut request: Request| {
             let names = NamesWanted::default();
             request.extensions_mut().insert(names.clone());
+            let replayed = Replayed::default();
+            request.extensions_mut().insert(replayed.clone());
             let call = handler(request, state.clone());
             let route = Arc::clone(&route);
             let completed = async move {
                 let find_ids = |response: &Value| ids_in_response(&route, response);
-                names.complete(call.await, &find_ids).await
+                replayed.mark(names.complete(call.await, &find_ids).await)
             };
             watch(&state, Box::pin(completed))
         },

@@ -1,9 +1,9 @@
 //! Messages on behalf of an account.
 
 use super::OrProblem;
-use super::body::{Body, Integer};
+use super::body::Integer;
 use super::history::{Message, shown};
-use super::idempotency::IdempotencyKey;
+use super::idempotency::{Effect, IdempotencyKey, KeyUse, Replayable, key_reused};
 use super::messages::bytes;
 use crate::access::{AccountRef, Actor, Concerned, RoomRef};
 use crate::problem::Problem;
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_catalogue::configuration::MISSING_FIELD;
-use tim_node_service::tim;
+use tim_node_service::messenger::Chat;
+use tim_node_service::{Principal, Sent, Service, tim};
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::extension::message::{ATTACHMENT, BURNABLE, MENTIONS, REPLY_TO};
 use tim_wire::structs::message_kind;
@@ -103,8 +104,8 @@ impl References {
 
 impl NewMessage {
     /// Returns the message without a recipient. `mentions` has IDs in place of names.
-    fn content(self, key: &IdempotencyKey, mentions: Vec<String>) -> Result<TimMessage, Problem> {
-        let Some(id) = self.id.map(|id| id.0).or_else(|| key.message_id()) else {
+    fn content(self, id_of_key: Option<i64>, mentions: Vec<String>) -> Result<TimMessage, Problem> {
+        let Some(id) = self.id.map(|id| id.0).or(id_of_key) else {
             let observed = "is missing; set it, or the header Idempotency-Key";
             return Err(Problem::invalid(&MISSING_FIELD, "id", observed));
         };
@@ -138,17 +139,17 @@ impl NewMessage {
 /// Sends a message as an account, to an account or a room.
 ///
 /// The first request with an `id` wins. Any later one for the same conversation stores nothing, whatever its
-/// content, and returns the stored message with status 200. An administrator needs no friendship between the
-/// accounts; a bot has an ordinary user's permissions.
+/// content, and returns the stored message with status 200. Such a request's `Idempotency-Key` is ignored. An
+/// administrator needs no friendship between the accounts; a bot has an ordinary user's permissions.
 #[utoipa::path(post, path = "/api/v1/accounts/{account}/messages", tag = "messages",
     operation_id = "sendMessage", params(("account" = AccountRef, Path, description = "Account ID of the sender."), IdempotencyKey),
     request_body = NewMessage, responses((status = 201, description = "The message was stored.", body = SentMessage),
         (status = 200, description = "An earlier request has stored a message with this `id`.", body = SentMessage), OrProblem))]
 pub(super) async fn send(
     Actor { caller, principal }: Actor,
-    key: IdempotencyKey,
-    Body(given): Body<NewMessage>,
+    Replayable(replay, given): Replayable<NewMessage>,
 ) -> Result<(StatusCode, Json<SentMessage>), Problem> {
+    let replay = replay.unless(given.id.is_some());
     let service = Arc::clone(&caller.service);
     let concerned = Concerned::from(&principal.account);
     // Their names are read together, in one round trip.
@@ -162,28 +163,38 @@ pub(super) async fn send(
         Some(room) => Some(caller.room("room", room).await?),
         None => None,
     };
-    let mut message = given.content(&key, mentions?)?;
-    let mut concerned = match (peer, room) {
+    let mut message = given.content(replay.message_id(), mentions?)?;
+    let (mut concerned, chat) = match (peer, room) {
         (Some(peer), None) => {
             message.ms_type = message_kind::DIRECT;
             message.to_tid = Some(Tid::of(peer.as_str()));
-            concerned.account(peer.as_str())
+            (concerned.account(peer.as_str()), Chat::Peer(peer))
         }
         (None, Some(room)) => {
             message.ms_type = message_kind::ROOM;
             message.room_tid = Some(Tid::of(room.as_str()));
-            concerned.room(room.as_str())
+            (concerned.room(room.as_str()), Chat::Room(room))
         }
         (Some(peer), Some(room)) => {
             message.ms_type = message_kind::DIRECT;
             message.to_tid = Some(Tid::of(peer.as_str()));
             message.room_tid = Some(Tid::of(room.as_str()));
-            concerned.account(peer.as_str()).room(room.as_str())
+            (
+                concerned.account(peer.as_str()).room(room.as_str()),
+                Chat::Peer(peer),
+            )
         }
         (None, None) => return Err(Problem::field("peer", "set peer, room or both")),
     };
     concerned.message_id = message.id;
-    let work = async move { Ok(service.send_path.send_once(&principal, message).await?) };
+    let work = replay.derive(&caller.service, move |used| async move {
+        if let Some(used) = used {
+            return send_with_key(&service, &principal, &chat, message, used).await;
+        }
+        let sent = service.send_path.send_once(&principal, message).await?;
+        let effect = Effect::verbatim(sent.is_repeat);
+        Ok((sent, effect))
+    });
     let sent = caller.change("send_message", concerned, work).await?;
     let status = if sent.is_repeat {
         StatusCode::OK
@@ -199,4 +210,33 @@ pub(super) async fn send(
         deleted: sent.is_erased,
     };
     Ok((status, Json(stored)))
+}
+
+/// Stores the key's message, or compares the request with the stored one. A message that an edit or the send
+/// hook has changed no longer shows what its request was, and counts as equal.
+#[crate::boxed]
+async fn send_with_key(
+    service: &Service,
+    principal: &Principal,
+    chat: &Chat,
+    mut message: TimMessage,
+    used: KeyUse,
+) -> Result<(Sent, Effect), Problem> {
+    let send_path = &service.send_path;
+    message.id = Some(used.message_id());
+    let sent = send_path.send_once(principal, message.clone()).await?;
+    let effect = Effect {
+        is_repeat: sent.is_repeat,
+        is_altered: sent.differs_from(&message),
+    };
+    if effect.is_repeat && effect.is_altered {
+        let is_replaced = match used.earlier {
+            Some(earlier) => earlier.is_altered,
+            None => send_path.may_replace_content(principal).await?,
+        };
+        if !is_replaced && !send_path.is_edited(principal, chat, &sent).await? {
+            return Err(key_reused("text, data or extend"));
+        }
+    }
+    Ok((sent, effect))
 }

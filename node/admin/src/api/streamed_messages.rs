@@ -2,7 +2,7 @@
 
 use super::OrProblem;
 use super::body::{Integer, Params};
-use super::idempotency::IdempotencyKey;
+use super::idempotency::{Effect, IdempotencyKey, Replay, key_reused};
 use super::send::References;
 use crate::access::{AccountRef, Actor, Admin, Caller, Concerned, RoomRef};
 use crate::problem::Problem;
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::protocol::MESSAGE_ID_IN_USE;
 use tim_core::id::Mid;
 use tim_node_runtime::random;
 use tim_node_service::messenger::Chat;
@@ -73,16 +74,14 @@ pub(super) struct StoredStream {
 }
 
 impl StreamTarget {
-    async fn start(self, caller: &Caller<Admin>, key: &IdempotencyKey) -> Result<Start, Problem> {
+    async fn start(self, caller: &Caller<Admin>) -> Result<Start, Problem> {
         let chat = match (self.peer, self.room) {
             (Some(peer), None) => Chat::Peer(caller.account("peer", &peer).await?),
             (None, Some(room)) => Chat::Room(caller.room("room", &room).await?),
             _ => return Err(Problem::field("peer", "exactly one of peer and room is required")),
         };
         let id = match self.id.map(|id| id.parse::<i64>()) {
-            None => key
-                .message_id()
-                .unwrap_or_else(|| random::message_key().wire_id()),
+            None => random::message_key().wire_id(),
             Some(Ok(id)) if id != 0 => id,
             Some(_) => return Err(Problem::field("id", "must be a non-zero 64-bit integer")),
         };
@@ -155,7 +154,7 @@ impl Drop for Upload {
 pub(super) async fn write(
     actor: Result<Actor, Problem>,
     target: Result<Params<StreamTarget>, Problem>,
-    key: Result<IdempotencyKey, Problem>,
+    replay: Result<Replay, Problem>,
     body: Body,
 ) -> Result<Json<StreamedMessage>, Problem> {
     let upload = Upload(Some(body.into_data_stream()), LINGER);
@@ -164,23 +163,28 @@ pub(super) async fn write(
     } = actor?;
     let Params(target) = target?;
     let service = Arc::clone(&caller.service);
-    let start = target.start(&caller, &key?).await?;
-    let id = start.id.to_string();
+    let replay = replay?.unless(target.id.is_some());
+    let mut start = target.start(&caller).await?;
     let concerned = Concerned::from(&principal.account).chat(&start.chat);
-    let work = async move {
-        copy(
-            upload,
-            Arc::clone(&service.streams)
-                .start_message(principal, start)
-                .await?,
-        )
-        .await
-    };
-    let number = caller
-        .change("stream_message", concerned, work)
-        .await?
-        .0
-        .cast_signed();
+    let work = replay.derive(&caller.service, move |used| async move {
+        if let Some(used) = &used {
+            start.id = used.message_id();
+        }
+        let id = start.id.to_string();
+        let writer = Arc::clone(&service.streams)
+            .start_message(principal, start)
+            .await?;
+        let effect = Effect::verbatim(writer.is_repeat());
+        match copy(upload, writer).await {
+            Ok(mid) => Ok(((mid, id), effect)),
+            Err(problem) if used.is_some() && *problem.report.cause() == MESSAGE_ID_IN_USE => {
+                Err(key_reused("its text or extend"))
+            }
+            Err(problem) => Err(problem),
+        }
+    });
+    let (mid, id) = caller.change("stream_message", concerned, work).await?;
+    let number = mid.0.cast_signed();
     Ok(Json(StreamedMessage {
         number: number.to_string(),
         id,

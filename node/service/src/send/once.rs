@@ -3,12 +3,15 @@
 use super::SendPath;
 use super::submit::Prepared;
 use crate::chat::Chat;
-use crate::command::Command;
+use crate::command::{Body, Command};
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::tim;
+use std::collections::BTreeMap;
 use tim_core::conversation::{Entry, Operation, RoomOperation};
-use tim_core::id::ContentHash;
+use tim_core::id::{AccountId, ContentHash, Mid};
+use tim_core::placement;
+use tim_node_runtime::session::Envelope;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Tid, TimMessage};
 
@@ -23,7 +26,23 @@ pub struct Sent {
     pub is_erased: bool,
 }
 
+/// Returns the pairs of `extend` that the server neither adds nor changes.
+fn own_pairs(message: &TimMessage) -> BTreeMap<&String, &String> {
+    let pairs = message.extend.iter().flatten();
+    pairs.filter(|(key, _)| !key.starts_with("tim.")).collect()
+}
+
 impl Sent {
+    /// Returns whether it has content, and that is not the content of `request`.
+    #[must_use]
+    pub fn differs_from(&self, request: &TimMessage) -> bool {
+        let stored = &self.message;
+        let is_equal = stored.data_string == request.data_string
+            && stored.data_binary == request.data_binary
+            && own_pairs(stored) == own_pairs(request);
+        !self.is_erased && !is_equal
+    }
+
     fn of(entry: &Entry, is_repeat: bool, is_readable: bool) -> Self {
         let message = tim::stored_message(entry, &entry.sender, false).filter(|_| is_readable);
         Self {
@@ -85,6 +104,42 @@ impl SendPath {
         }
         let first = self.sent_earlier(principal, &chat, id).await?;
         Ok(first.unwrap_or_else(|| Sent::of(&entry, true, false)))
+    }
+
+    /// Returns whether an edit has replaced the content of a message that the principal has sent.
+    #[crate::boxed]
+    pub async fn is_edited(&self, principal: &Principal, chat: &Chat, sent: &Sent) -> Result<bool, Error> {
+        let visibility = self.access.readable(&principal.account, chat).await?;
+        let conversation = chat.conversation(&principal.account);
+        let mids = [Mid(sent.message.mid.unwrap_or_default().cast_unsigned())];
+        let databases = &self.runtime.databases;
+        let page = databases
+            .messages_by_mid(&conversation, &visibility, &mids, tim_store::MAX_BODY_BYTES)
+            .await?;
+        Ok(page
+            .messages
+            .iter()
+            .any(|(_, annotated)| annotated.edit.is_some()))
+    }
+
+    /// Returns whether a send hook can replace the content of the principal's messages.
+    #[crate::boxed]
+    pub async fn may_replace_content(&self, principal: &Principal) -> Result<bool, Error> {
+        self.access.has_send_hook(principal).await
+    }
+
+    /// If an account has got a system message with the ID of `body`, returns whether its content is the same.
+    #[crate::boxed]
+    pub async fn equals_system_message(&self, to: &AccountId, body: &Body) -> Result<Option<bool>, Error> {
+        let Some(id) = body.client_id() else {
+            return Ok(None);
+        };
+        let conversation = placement::system_conversation(to);
+        let sender = AccountId::system();
+        let databases = &self.runtime.databases;
+        let found = databases.message_with_id(&conversation, (&sender, id)).await?;
+        let (_, content) = Envelope::seal_system(TimMessage::clone(&body.0), Tid::default());
+        Ok(found.map(|(_, stored)| stored == content))
     }
 
     /// The bot of an ordinary account reads only what it has sent itself, although the account may use the

@@ -48,7 +48,8 @@ impl SendPath {
         self.create_room_with_id(from, room, topic, private).await
     }
 
-    /// Creates a room for an administrator, unless its founder has created one with this key. Returns its ID.
+    /// Creates a room for an administrator, unless its founder has created one with this key. Returns its ID,
+    /// and whether it has existed before.
     #[crate::boxed]
     pub async fn create_room_once(
         &self,
@@ -56,7 +57,7 @@ impl SendPath {
         key: &str,
         topic: String,
         private: bool,
-    ) -> Result<RoomId, Error> {
+    ) -> Result<(RoomId, bool), Error> {
         self.accounts
             .refuse_address(&founder.account, "acting through the admin API")?;
         self.accounts.require(&founder.account).await?;
@@ -65,14 +66,15 @@ impl SendPath {
         let room = names::room_id(&self.runtime, key, &scope)?;
         let found = self.runtime.databases.rooms(std::slice::from_ref(&room)).await?;
         if found.iter().any(Option::is_some) {
-            return Ok(room);
+            return Ok((room, true));
         }
         let draft = self
             .create_room_with_id(founder, room.clone(), topic, private)
             .await?;
         match self.commit(draft).await {
+            Ok(_) => Ok((room, false)),
             // A concurrent request was first.
-            Ok(_) | Err(Error::Rule(Refusal::AlreadyMember)) => Ok(room),
+            Err(Error::Rule(Refusal::AlreadyMember)) => Ok((room, true)),
             Err(error) => Err(error),
         }
     }

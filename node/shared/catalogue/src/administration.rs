@@ -167,9 +167,9 @@ causes! {
         name: "idempotency_key_in_use",
         reason: "IdempotencyKeyInUse",
         what: "Another request has this Idempotency-Key.",
-        why: "An equal request is still in progress, or one with another body has succeeded.",
+        why: "An equal request is still in progress.",
         meaning: "This request has changed nothing.",
-        remedy: "repeat an equal request in a few seconds, and give a different one a new key",
+        remedy: "repeat the request in a few seconds",
         severity: Stays,
     }
 
@@ -220,6 +220,16 @@ causes! {
         why: "A node or a data centre runs an older version, or upgrade.hold_feature_level is set.",
         meaning: "Nothing was changed.",
         remedy: "finish the upgrade, remove upgrade.hold_feature_level, and repeat the request",
+        severity: Stays,
+    }
+
+    IDEMPOTENCY_KEY_REUSED = "TIM-A150" {
+        name: "idempotency_key_reused",
+        reason: "IdempotencyKeyReused",
+        what: "This Idempotency-Key belongs to a different request.",
+        why: "A key names one request. An order's number, for example, cannot be the key of each of its messages.",
+        meaning: "This request has changed nothing.",
+        remedy: "give each new request a new key, such as a UUID, and send a retry unchanged",
         severity: Stays,
     }
 

@@ -73,8 +73,8 @@ pub async fn message_with_id(
 }
 
 fn is_or_was_message(kind: EntryKind) -> bool {
-    use EntryKind::{Application, RoomApplication, Tombstone};
-    kind.is_message() || matches!(kind, Application | RoomApplication | Tombstone)
+    use EntryKind::{Application, RoomApplication, System, Tombstone};
+    kind.is_message() || matches!(kind, Application | RoomApplication | System | Tombstone)
 }
 
 #[tim_macros::boxed]

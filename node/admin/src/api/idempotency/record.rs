@@ -15,8 +15,10 @@ pub const LEASE_MS: i64 = 15_000;
 pub struct Attempt {
     /// Random.
     pub id: u64,
-    /// A keyed hash of the request's body.
+    /// A keyed hash of the request's body, which is all that 0.8.0 compares.
     pub body: [u8; 32],
+    /// A keyed hash that is the same for every spelling of the request.
+    pub meaning: [u8; 32],
 }
 
 /// Times are in Unix milliseconds.
@@ -24,7 +26,9 @@ pub struct Attempt {
 struct Record {
     attempt: u64,
     body: [u8; 32],
-    /// When the first attempt with this body began.
+    /// Absent if 0.8.0 has written it.
+    meaning: Option<[u8; 32]>,
+    /// When the first attempt began.
     begun_ms: i64,
     lease_end_ms: i64,
     /// Encrypted, in base64.
@@ -43,13 +47,17 @@ pub enum Claim {
     Done {
         response: String,
     },
-    /// A request with another body has succeeded.
+    /// The key belongs to a different request, which may have taken effect.
     OtherBody,
 }
 
 impl Record {
     fn of(row: &TokenRow) -> Option<Self> {
         serde_json::from_slice(&row.owner).ok()
+    }
+
+    fn is_equal(&self, attempt: Attempt) -> bool {
+        self.body == attempt.body || self.meaning == Some(attempt.meaning)
     }
 
     fn store(&self, row: &mut TokenRow) -> bool {
@@ -63,16 +71,18 @@ impl Record {
 impl Attempt {
     pub fn claim(self, row: &mut TokenRow, now_ms: i64) -> bool {
         let earlier = Record::of(row).filter(|_| row.expires_ms > now_ms);
-        let is_taken = |record: &Record| record.response.is_some() || record.lease_end_ms > now_ms;
+        let is_taken = |record: &Record| {
+            record.response.is_some() || record.lease_end_ms > now_ms || !record.is_equal(self)
+        };
         if earlier.as_ref().is_some_and(is_taken) {
             return false;
         }
-        let equal = earlier.filter(|record| record.body == self.body);
         row.expires_ms = now_ms + KEPT_MS;
         let record = Record {
             attempt: self.id,
             body: self.body,
-            begun_ms: equal.map_or(now_ms, |record| record.begun_ms),
+            meaning: Some(self.meaning),
+            begun_ms: earlier.map_or(now_ms, |record| record.begun_ms),
             lease_end_ms: now_ms + LEASE_MS,
             response: None,
         };
@@ -84,9 +94,11 @@ impl Attempt {
         let Some(record) = Record::of(row) else {
             return Claim::Busy;
         };
+        if !record.is_equal(self) {
+            return Claim::OtherBody;
+        }
         match record.response {
-            Some(response) if record.body == self.body => Claim::Done { response },
-            Some(_) => Claim::OtherBody,
+            Some(response) => Claim::Done { response },
             None if record.attempt == self.id => Claim::Own {
                 begun_ms: record.begun_ms,
             },

@@ -1,59 +1,75 @@
-//! Stored responses, for the routes whose result cannot derive from the key, such as a secret.
+//! Runs a request's work once per idempotency key.
 //!
-//! The row's ID and the key that encrypts the response derive from the caller's token, the URL and the
-//! idempotency key. The cluster stores none of them, so only a repeat of the request can read the response.
+//! A result that cannot derive from the key, such as a secret, is stored in the key's row. For the others,
+//! the row holds no content and no hash of it, because no erasure could find the row.
 
-use super::IdempotencyKey;
-use super::record::{Attempt, Claim, LEASE_MS};
+use super::row::{Keys, Turn, unreadable};
+use super::{IdempotencyKey, meaning, message_id};
+use crate::access::tenant::DOMAIN;
 use crate::access::{AdminState, bearer};
 use crate::api::body::Body;
 use crate::limits;
 use crate::problem::Problem;
-use aws_lc_rs::aead::{AES_256_GCM_SIV, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
-use aws_lc_rs::hmac;
+use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::StatusCode;
 use axum::http::request::Parts;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use axum::http::{HeaderValue, Uri};
+use axum::response::Response;
 use futures::future::BoxFuture;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
-use tim_catalogue::administration::{IDEMPOTENCY_KEY_IN_USE, TIMED_OUT};
-use tim_core::backoff::Backoff;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tim_node_runtime::databases::Databases;
-use tim_node_runtime::{clock, random};
 use tim_node_service::Service;
-use tim_store::TokenRow;
 use utoipa::PartialSchema;
 
-/// A repeat checks this often whether a concurrent request has ended, which takes about 4 seconds.
-const CHECKS_MAX: u32 = 10;
-const CHECK_BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
-const RENEWAL_INTERVAL: Duration = Duration::from_millis(LEASE_MS as u64 / 3);
-/// The field of a response after whose time a repeat runs again, because its secret has expired.
-const EXPIRY: &str = "expiresUnixMillis";
-
-/// Runs a request's work at most once per `Idempotency-Key`. Routes without a body extract it.
-pub(in crate::api) struct Replay(Option<Keys>);
+/// A request's `Idempotency-Key`, if it has one. Routes without a JSON body extract it.
+pub(in crate::api) struct Replay(Option<Keyed>);
 
 /// [`Body`] with the request's [`Replay`].
 pub(in crate::api) struct Replayable<T>(pub(in crate::api) Replay, pub(in crate::api) T);
 
-struct Keys {
-    row: [u8; 32],
-    response: [u8; 32],
-    attempt: Attempt,
+/// Whether a request was a repeat. The route puts it into the extensions.
+#[derive(Debug, Clone, Default)]
+pub(in crate::api) struct Replayed(Arc<AtomicBool>);
+
+/// The key from which the work of [`Replay::derive`] computes its ID.
+#[derive(Serialize, Deserialize)]
+pub(in crate::api) struct KeyUse {
+    /// As the first request spelled it. 0.8.0 derives IDs from the quotes too, and must arrive at the same.
+    pub(in crate::api) key: String,
+    /// Set if the row shows that a request with the same outline has succeeded.
+    pub(in crate::api) earlier: Option<Effect>,
 }
+
+/// The outcome of the work of [`Replay::derive`].
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(in crate::api) struct Effect {
+    /// It has found the result of an earlier request.
+    pub(in crate::api) is_repeat: bool,
+    /// The stored content is not that of the request, so a repeat cannot be compared with it.
+    pub(in crate::api) is_altered: bool,
+}
+
+/// A request with a key.
+struct Keyed {
+    token: String,
+    uri: Uri,
+    key: String,
+    body: Bytes,
+    replayed: Replayed,
+}
+
+type Work = Box<dyn FnOnce(i64) -> BoxFuture<'static, Result<Value, Problem>> + Send>;
 
 impl FromRequestParts<AdminState> for Replay {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &AdminState) -> Result<Self, Problem> {
-        Self::new(parts, &[])
+        Self::new(parts, Bytes::new())
     }
 }
 
@@ -63,46 +79,64 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Replayable
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         let bytes = limits::body(body, state).await?;
-        let replay = Replay::new(&parts, &bytes)?;
+        let replay = Replay::new(&parts, bytes.clone())?;
         let Body(given) = Body::<T>::from_request(Request::from_parts(parts, bytes.into()), state).await?;
         Ok(Self(replay, given))
     }
 }
 
-fn in_use(observed: &str) -> Problem {
-    Problem::new(StatusCode::CONFLICT, &IDEMPOTENCY_KEY_IN_USE, observed)
+impl Replayed {
+    fn set(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Adds the header to the successful response to a repeat.
+    pub(in crate::api) fn mark(&self, mut response: Response) -> Response {
+        if self.0.load(Ordering::Relaxed) && response.status().is_success() {
+            let value = HeaderValue::from_static("true");
+            response.headers_mut().insert("idempotent-replayed", value);
+        }
+        response
+    }
 }
 
-fn unreadable() -> Problem {
-    let observed = "the request has taken effect, but its response cannot be restored";
-    Problem::new(StatusCode::INTERNAL_SERVER_ERROR, &TIMED_OUT, observed)
+impl KeyUse {
+    /// Returns the `id` of the key's message.
+    pub(in crate::api) fn message_id(&self) -> i64 {
+        message_id(&self.key)
+    }
+}
+
+impl Effect {
+    /// The effect of work that stores its content as it is.
+    pub(in crate::api) fn verbatim(is_repeat: bool) -> Self {
+        Self {
+            is_repeat,
+            is_altered: false,
+        }
+    }
 }
 
 impl Replay {
-    fn new(parts: &Parts, body: &[u8]) -> Result<Self, Problem> {
-        let IdempotencyKey(Some(key)) = IdempotencyKey::of(&parts.headers)? else {
-            return Ok(Self(None));
-        };
-        let token = bearer(&parts.headers).unwrap_or_default();
-        let url = parts.uri.path_and_query().map_or("", |url| url.as_str());
-        // Neither a header nor a URL contains a line feed.
-        let request = hmac::sign(
-            &hmac::Key::new(hmac::HMAC_SHA256, b"tim replay v1"),
-            format!("{token}\n{url}\n{key}").as_bytes(),
-        );
-        let secret = hmac::Key::new(hmac::HMAC_SHA256, request.as_ref());
-        let derive = |label: &[u8], data: &[u8]| -> [u8; 32] {
-            let tag = hmac::sign(&secret, &[label, data].concat());
-            std::array::from_fn(|index| tag.as_ref()[index])
-        };
-        Ok(Self(Some(Keys {
-            row: derive(b"row", &[]),
-            response: derive(b"response", &[]),
-            attempt: Attempt {
-                id: random::number(),
-                body: derive(b"body", body),
-            },
+    fn new(parts: &Parts, body: Bytes) -> Result<Self, Problem> {
+        let IdempotencyKey(key) = IdempotencyKey::of(&parts.headers)?;
+        Ok(Self(key.map(|key| Keyed {
+            token: bearer(&parts.headers).unwrap_or_default().to_owned(),
+            uri: parts.uri.clone(),
+            key,
+            body,
+            replayed: parts.extensions.get::<Replayed>().cloned().unwrap_or_default(),
         })))
+    }
+
+    /// Ignores the key of a message that has an `id` of its own.
+    pub(in crate::api) fn unless(self, has_id: bool) -> Self {
+        Self(self.0.filter(|_| !has_id))
+    }
+
+    /// Returns the `id` that a first request gives its message.
+    pub(in crate::api) fn message_id(&self) -> Option<i64> {
+        self.0.as_ref().map(|keyed| message_id(&keyed.key))
     }
 
     /// Returns the response of an earlier request with this key, or else runs `work`. Pass the result to
@@ -126,7 +160,7 @@ impl Replay {
         T: Serialize + DeserializeOwned + Send + 'static,
         F: Future<Output = Result<T, Problem>> + Send + 'static,
     {
-        let Some(keys) = self.0 else {
+        let Some(keyed) = self.0 else {
             return Box::pin(work(None));
         };
         let service = Arc::clone(service);
@@ -135,88 +169,105 @@ impl Replay {
             Box::pin(async move { serde_json::to_value(made.await?).map_err(|_| unreadable()) })
         });
         Box::pin(async move {
-            let response = keys.run(&service.runtime.databases, work).await?;
+            let response = keyed.stored(&service.runtime.databases, work).await?;
             serde_json::from_value(response).map_err(|_| unreadable())
+        })
+    }
+
+    /// [`Self::once`] for work that derives an ID from the key, and so can find its earlier result. It runs
+    /// for a repeat too, whose outline is then known to be equal. It must compare the request's content with
+    /// the stored one, and fail with [`key_reused`](super::key_reused) before it changes anything.
+    pub(in crate::api) fn derive<T, F>(
+        self,
+        service: &Arc<Service>,
+        work: impl FnOnce(Option<KeyUse>) -> F + Send + 'static,
+    ) -> BoxFuture<'static, Result<T, Problem>>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<(T, Effect), Problem>> + Send + 'static,
+    {
+        let Some(keyed) = self.0 else {
+            let work = Box::pin(work(None));
+            return Box::pin(async move { Ok(work.await?.0) });
+        };
+        let service = Arc::clone(service);
+        Box::pin(async move {
+            let databases = &service.runtime.databases;
+            let keys = keyed.keys_of_outline();
+            if let Turn::Done(stored) = keys.claim(databases).await? {
+                let used: KeyUse = serde_json::from_value(stored).map_err(|_| unreadable())?;
+                keyed.replayed.set();
+                return Ok(Box::pin(work(Some(used))).await?.0);
+            }
+            let first = Box::pin(work(Some(keyed.key_use(None))));
+            let mut result = None;
+            let noted = async {
+                let (made, effect) = first.await?;
+                result = Some(made);
+                if effect.is_repeat {
+                    keyed.replayed.set();
+                }
+                serde_json::to_value(keyed.key_use(Some(effect))).map_err(|_| unreadable())
+            };
+            keys.perform(databases, Box::pin(noted)).await?;
+            result.ok_or_else(unreadable)
         })
     }
 }
 
-type Work = Box<dyn FnOnce(i64) -> BoxFuture<'static, Result<Value, Problem>> + Send>;
+impl Keyed {
+    fn key_use(&self, earlier: Option<Effect>) -> KeyUse {
+        let key = self.key.clone();
+        KeyUse { key, earlier }
+    }
 
-impl Keys {
+    fn keys_of_response(&self, key: &str) -> Keys {
+        let url = self.uri.path_and_query().map_or("", |url| url.as_str());
+        Keys::new(&self.token, url, key, &self.body, &meaning::whole(&self.body))
+    }
+
+    /// The domain decides whom the path names. The other parameters are part of the request.
+    fn keys_of_outline(&self) -> Keys {
+        let query = self.uri.query().unwrap_or_default();
+        let query: BTreeMap<String, String> = serde_urlencoded::from_str(query).unwrap_or_default();
+        let domain = query.get(DOMAIN).map_or("", String::as_str);
+        let url = format!("{} {domain:?}", self.uri.path());
+        let outline = meaning::outline(query, &self.body);
+        Keys::new(
+            &self.token,
+            &url,
+            &meaning::bare(&self.key),
+            outline.as_bytes(),
+            &outline,
+        )
+    }
+
+    /// Returns the stored response, or else runs `work` and stores its response.
     #[crate::boxed]
-    async fn run(&self, databases: &Databases, work: Work) -> Result<Value, Problem> {
-        let claim = |row: &mut TokenRow| self.attempt.claim(row, clock::wall_ms());
-        for check in 0..CHECKS_MAX {
-            let row = databases.change_replay(&self.row, &claim).await;
-            match self.attempt.outcome(&row.map_err(Problem::database)?) {
-                Claim::Own { begun_ms } => return self.perform(databases, work(begun_ms)).await,
-                Claim::Done { response } => return self.decrypt(&response).ok_or_else(unreadable),
-                Claim::OtherBody => return Err(in_use("a request with this key had another body")),
-                Claim::Busy => tokio::time::sleep(CHECK_BACKOFF.delay(check)).await,
-            }
-        }
-        Err(in_use("a request with this key is still in progress"))
-    }
-
-    #[crate::boxed]
-    async fn perform(
-        &self,
-        databases: &Databases,
-        work: BoxFuture<'static, Result<Value, Problem>>,
-    ) -> Result<Value, Problem> {
-        let renew = |row: &mut TokenRow| self.attempt.lease_until(row, clock::wall_ms() + LEASE_MS);
-        let (done, mut ended) = tokio::sync::oneshot::channel::<()>();
-        // A renewal is never dropped halfway, or it could follow the release.
-        let renewals = async {
-            while tokio::time::timeout(RENEWAL_INTERVAL, &mut ended).await.is_err() {
-                // The next renewal is within the lease too.
-                drop(databases.change_replay(&self.row, &renew).await);
+    async fn stored(&self, databases: &Databases, work: Work) -> Result<Value, Problem> {
+        let bare = meaning::bare(&self.key);
+        let keys = self.keys_of_response(&bare);
+        let begun_ms = match keys.claim(databases).await? {
+            Turn::Own(begun_ms) => begun_ms,
+            Turn::Done(response) => {
+                self.replayed.set();
+                return Ok(response);
             }
         };
-        let work = async move {
-            let _done = done;
-            work.await
-        };
-        let (result, ()) = futures::future::join(work, renewals).await;
-        let response = result.as_ref().ok();
-        let expires_ms = response.and_then(|response| response[EXPIRY].as_i64());
-        let encrypted = response.and_then(|response| self.encrypt(response));
-        let is_refused = result
-            .as_ref()
-            .is_err_and(|problem| problem.status().is_client_error());
-        let end = |row: &mut TokenRow| match &encrypted {
-            Some(response) => self.attempt.finish(row, response, expires_ms.unwrap_or(i64::MAX)),
-            None if is_refused => self.attempt.discard(row),
-            None => self.attempt.lease_until(row, 0),
-        };
-        // The caller needs the secret in any case. A repeat then runs again, as after a crash.
-        if let Err(error) = databases.change_replay(&self.row, &end).await {
-            tracing::debug!(%error, "the outcome of a request with an idempotency key was not stored");
+        if bare == self.key {
+            return keys.perform(databases, work(begun_ms)).await;
         }
-        result
-    }
-
-    fn cipher(&self) -> Option<LessSafeKey> {
-        let key = UnboundKey::new(&AES_256_GCM_SIV, &self.response);
-        key.ok().map(LessSafeKey::new)
-    }
-
-    fn encrypt(&self, response: &Value) -> Option<String> {
-        let random: [u8; NONCE_LEN] = random::bytes();
-        let mut bytes = response.to_string().into_bytes();
-        let nonce = Nonce::assume_unique_for_key(random);
-        self.cipher()?
-            .seal_in_place_append_tag(nonce, Aad::empty(), &mut bytes)
-            .ok()?;
-        Some(STANDARD.encode([&random[..], &bytes].concat()))
-    }
-
-    fn decrypt(&self, stored: &str) -> Option<Value> {
-        let mut bytes = STANDARD.decode(stored).ok()?;
-        let (nonce, encrypted) = bytes.split_first_chunk_mut::<NONCE_LEN>()?;
-        let nonce = Nonce::assume_unique_for_key(*nonce);
-        let plain = self.cipher()?.open_in_place(nonce, Aad::empty(), encrypted);
-        serde_json::from_slice(plain.ok()?).ok()
+        // 0.8.0 keeps the response under the key with its quotes, so both rows must have it.
+        let quoted = self.keys_of_response(&self.key);
+        let under_quoted = async {
+            match quoted.claim(databases).await? {
+                Turn::Own(since_ms) => quoted.perform(databases, work(since_ms.min(begun_ms))).await,
+                Turn::Done(response) => {
+                    self.replayed.set();
+                    Ok(response)
+                }
+            }
+        };
+        keys.perform(databases, Box::pin(under_quoted)).await
     }
 }

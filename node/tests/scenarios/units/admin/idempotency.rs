@@ -4,7 +4,11 @@ use tim_node_admin::internals::{Attempt, Claim, KEPT_MS, LEASE_MS};
 use tim_store::TokenRow;
 
 fn attempt(id: u64, body: u8) -> Attempt {
-    Attempt { id, body: [body; 32] }
+    Attempt {
+        id,
+        body: [body; 32],
+        meaning: [body; 32],
+    }
 }
 
 fn empty() -> TokenRow {
@@ -39,7 +43,12 @@ fn repeat_takes_over_only_after_the_lease_and_the_first_attempt_then_changes_not
 
 #[test]
 fn only_an_equal_request_continues_a_failed_one() {
-    for (body, is_refused, begun_ms) in [(0, false, 1), (1, false, 2), (0, true, 2)] {
+    for (body, is_refused, expected) in [
+        (0, false, Claim::Own { begun_ms: 1 }),
+        (1, false, Claim::OtherBody),
+        (0, true, Claim::Own { begun_ms: 2 }),
+        (1, true, Claim::Own { begun_ms: 2 }),
+    ] {
         let mut row = empty();
         let first = attempt(1, 0);
         claim(first, &mut row, 1);
@@ -48,8 +57,24 @@ fn only_an_equal_request_continues_a_failed_one() {
         } else {
             first.lease_until(&mut row, 0);
         }
-        assert_eq!(claim(attempt(2, body), &mut row, 2), Claim::Own { begun_ms });
+        assert_eq!(claim(attempt(2, body), &mut row, 2), expected);
     }
+}
+
+#[test]
+fn another_spelling_is_equal_unless_the_last_release_has_written_the_row() {
+    let mut row = empty();
+    claim(attempt(1, 0), &mut row, 0);
+    let respelled = Attempt {
+        body: [1; 32],
+        ..attempt(2, 0)
+    };
+    assert_eq!(claim(respelled, &mut row, 1), Claim::Busy);
+    let mut record: serde_json::Value = serde_json::from_slice(&row.owner).unwrap();
+    record.as_object_mut().unwrap().remove("meaning").unwrap();
+    row.owner = record.to_string().into_bytes();
+    assert_eq!(claim(respelled, &mut row, 1), Claim::OtherBody);
+    assert_eq!(claim(attempt(3, 0), &mut row, 1), Claim::Busy);
 }
 
 #[test]
