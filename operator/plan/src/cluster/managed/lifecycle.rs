@@ -3,7 +3,7 @@
 //! ```text
 //!   Provisioning ──▶ Provisioning ──▶ Serving ◀──▶ Draining ◀──▶ Retired ──▶ (deleted)
 //!   no weight        weight 0         weight 1     weight 0      no weight
-//!                DSN exists    nodes opened it                unused
+//!             ready, has DSN   nodes opened it                unused
 //! ```
 //!
 //! The nodes are given a database exactly while it has a weight, so only then can it gain slots. A restore
@@ -69,7 +69,8 @@ fn follow(facts: &Facts<'_>, database: &mut Entry) -> bool {
     let cluster = &facts.observed.cluster;
     let presence = facts.inventory.presence(database);
     let is_missing = presence == Presence::Missing;
-    let is_published = facts.is_published(database);
+    // An unready server may accept connections and still block every commit, until it has a standby.
+    let is_usable = facts.is_published(database) && facts.is_ready(database);
     database.created |= matches!(presence, Presence::Ours(_));
     if facts.is_current(database) && !managed::is_unused(database) {
         database.template = managed::template_kind(cluster).cloned();
@@ -80,7 +81,7 @@ fn follow(facts: &Facts<'_>, database: &mut Entry) -> bool {
         // The ledger is older than the map, as after a restore of either.
         (_, None) if facts.is_needed(database) => enter(facts, database, State::Draining, Some(0)),
         (_, None) if is_missing && database.created => return false,
-        (State::Provisioning, None) if is_published && !facts.is_new() && !facts.is_restoring() => {
+        (State::Provisioning, None) if is_usable && !facts.is_new() && !facts.is_restoring() => {
             database.weight = Some(0)
         }
         // It held nothing, so one with a new number may take its place.

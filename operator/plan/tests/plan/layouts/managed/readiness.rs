@@ -65,6 +65,7 @@ fn unready_database_gets_no_data() {
     site.edit("count", json!(2));
     site.run(20);
     assert_eq!(site.states(), "db-1 Serving, db-2 Provisioning");
+    assert!(!site.observed().databases.contains_key("db-2"));
     assert_eq!(
         site.message("db-2"),
         "Server chat-db-2 has Ready=False: a standby is down"
