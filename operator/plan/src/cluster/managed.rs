@@ -27,7 +27,7 @@ use tim_crds::{
 use super::{
     balance, facts, layout, lost,
     problems::{self, Area, Problem},
-    waits::Wait,
+    waits::{self, Wait},
 };
 use crate::{
     backup::unfinished_restore,
@@ -49,6 +49,8 @@ pub(super) struct Outcome {
     pub(super) waits: Vec<Wait>,
     /// Whether a new cluster waits for its first databases. Nodes that started now would found it on SQLite.
     pub(super) is_founding: bool,
+    /// The database that is unready because it applies an update, as a clause.
+    pub(super) updating: Option<String>,
     /// Why the shares are about to change.
     pending: Option<String>,
     /// Whether a database may be added as soon as the stored plan is gone.
@@ -97,6 +99,12 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
                     "see status.databases, and the Events and pods of its object",
                 ));
             }
+        }
+        if facts.is_updating(database) {
+            outcome.updating = Some(format!(
+                "database {} is applying its changed template",
+                database.name
+            ));
         }
         if facts.unready(database).is_some() {
             outcome.waits.push(Wait::long(
@@ -267,6 +275,21 @@ impl<'a> Facts<'a> {
         servers::obstacle(self, database).or_else(|| self.unready(database))
     }
 
+    /// Returns whether a database in use is unready as expected, because it has just been updated.
+    fn is_updating(&self, database: &Entry) -> bool {
+        let updated = self.found(database).and_then(|found| found.updated);
+        // Creating an object sets that time too.
+        let is_recent = updated.is_some_and(|time| {
+            time >= database.since.0 && self.observed.now.duration_since(time) < waits::LONG
+        });
+        is_recent && self.unready(database).is_some()
+    }
+
+    /// Returns the fault of a database, unless its update explains it.
+    fn unexpected_fault(&self, database: &Entry) -> Option<Problem> {
+        self.fault(database).filter(|_| !self.is_updating(database))
+    }
+
     /// Returns whether no node can have used any database.
     fn is_new(&self) -> bool {
         let mut databases = self.inventory.ledger.databases.iter();
@@ -399,7 +422,7 @@ impl<'a> Facts<'a> {
         let stalling = |report| Problem::stalling(Area::Databases, report);
         let mut problems: Vec<Problem> = reports.into_iter().map(stalling).collect();
         for database in &self.inventory.ledger.databases {
-            problems.extend(self.fault(database));
+            problems.extend(self.unexpected_fault(database));
             problems.extend(servers::expansion_failure(self, database));
         }
         problems
@@ -446,10 +469,15 @@ impl<'a> Facts<'a> {
             return report.condition_message();
         }
         let problem = self
-            .fault(database)
+            .unexpected_fault(database)
             .or_else(|| servers::expansion_failure(self, database));
         if let Some(problem) = problem {
             return problem.report.condition_message();
+        }
+        if self.is_updating(database)
+            && let Some(reason) = self.unready_reason(database)
+        {
+            return Report::shorten(format!("updating: {reason}"));
         }
         let secret = &database.dsn_secret_ref;
         match database.state {

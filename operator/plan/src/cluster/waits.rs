@@ -18,7 +18,7 @@ use crate::{
 /// Limit for a step that normally takes seconds.
 const SHORT: SignedDuration = SignedDuration::from_mins(2);
 /// Limit for a step that includes starting or stopping a pod.
-const LONG: SignedDuration = SignedDuration::from_mins(10);
+pub(super) const LONG: SignedDuration = SignedDuration::from_mins(10);
 
 /// Something that has not happened yet.
 #[derive(Debug, Clone)]

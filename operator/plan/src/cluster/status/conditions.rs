@@ -20,6 +20,8 @@ use crate::{
 
 /// The reason while the pods are not added, because the data is still in SQLite.
 const MOVING_DATA: &str = "MovingData";
+/// The reason while a managed database applies an update.
+const UPDATING_DATABASE: &str = "UpdatingDatabase";
 
 pub(super) fn of(picture: &StatusInputs<'_>, before: &[Condition]) -> Vec<Condition> {
     let mut judgements = vec![
@@ -66,6 +68,9 @@ fn ready(picture: &StatusInputs<'_>) -> ConditionUpdate {
     }
     if let Some(reason) = &picture.deferred_pods {
         return ConditionUpdate::no("Ready", MOVING_DATA, reason);
+    }
+    if let Some(reason) = &picture.work.managed.updating {
+        return ConditionUpdate::no("Ready", UPDATING_DATABASE, reason);
     }
     match (picture.settled, picture.intent.replicas) {
         (true, 0) => ConditionUpdate::yes("Ready", "Stopped", "replicas is 0; data is kept"),
@@ -158,6 +163,11 @@ fn progressing(type_: &'static str, picture: &StatusInputs<'_>) -> ConditionUpda
         && !stalled
     {
         return ConditionUpdate::yes(type_, "Growing", reason);
+    }
+    if let Some(reason) = &picture.work.managed.updating
+        && !stalled
+    {
+        return ConditionUpdate::yes(type_, UPDATING_DATABASE, reason);
     }
     let missing = !stalled && !facts::missing_ordinals(picture.observed, picture.intent).is_empty();
     let moving =

@@ -90,6 +90,7 @@ fn under_way(picture: &StatusInputs<'_>) -> Option<(ClusterPhase, String)> {
     }
     let hold = picture.work.rollout.hold.as_ref().map(|hold| &hold.message);
     let planned = picture.work.waits.first().map(|wait| &wait.reason).or(hold);
+    let planned = planned.or(picture.work.managed.updating.as_ref());
     if let Some(reason) = planned.filter(|_| picture.problems.is_empty()) {
         return Some((ClusterPhase::Updating, reason.clone()));
     }

@@ -22,6 +22,13 @@ fn update_stops_at_an_unready_database_and_the_correction_reaches_it_first() {
     site.edit("template", template("Server", 2));
     site.run(6);
     report(&mut site, "db-1", unready());
+    site.run(3);
+    // At first, that is the restart that the update has asked for.
+    let step = "database db-1 is applying its changed template";
+    assert_eq!(site.condition("Ready"), format!("False {step}"));
+    assert_eq!(site.condition("Progressing"), format!("True {step}"));
+    assert_eq!(site.condition("Degraded"), "False no problems detected");
+    assert!(site.message("db-1").starts_with("updating: Server chat-db-1"));
     for _ in 0..2 {
         site.pass(1);
         site.run(3);
