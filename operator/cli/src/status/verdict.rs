@@ -7,7 +7,7 @@ use super::document::Verdict;
 use super::observation::{Controller, NodeObservation, Observation};
 use super::room;
 use std::time::Duration;
-use tim_catalogue::{Cause, command_line, kubernetes_rollout, node, repartition, storage};
+use tim_catalogue::{Cause, command_line, kubernetes_host, kubernetes_rollout, node, repartition, storage};
 use tim_plan::observed::ReportedRange;
 use tim_plan::rewind;
 use tim_proto::control::v1::{ControlGroup, Database, NodeState, PartitionMap, StatusReply};
@@ -411,11 +411,24 @@ fn unavailable(observed: &Observation) -> Option<Assessment> {
         },
         None if is_first_start(observed) => Assessment::new(
             Verdict::Progressing,
-            "the nodes are starting",
+            first_start_step(observed),
             "Clients cannot connect yet.",
         ),
         None => Assessment::new(Verdict::Unavailable, "no node is running", nobody),
     })
+}
+
+/// A new cluster's nodes are created once its managed databases are ready.
+fn first_start_step(observed: &Observation) -> String {
+    let rows = observed.managed_databases.iter();
+    let awaited: Vec<&str> = rows
+        .filter(|row| row.state == "Provisioning")
+        .map(|row| row.name.as_str())
+        .collect();
+    if awaited.is_empty() || observed.nodes.iter().any(|node| node.present) {
+        return "the nodes are starting".to_owned();
+    }
+    format!("no node is running yet: waiting for {}", awaited.join(", "))
 }
 
 /// Returns whether the cluster is being reconciled and no node has ever run.
@@ -433,6 +446,7 @@ fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
         let (code, sentence) = condition.message.split_once(' ')?;
         // These stop no node.
         let harmless = [
+            kubernetes_host::NO_ADDRESS.code,
             kubernetes_rollout::CANARY_UNTESTED.code,
             repartition::DATABASE_UNUSED.code,
         ];

@@ -106,6 +106,7 @@ pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Ass
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status::managed::ManagedDatabaseRow;
     use crate::status::observation::ConditionObservation;
     use crate::status::verdict::{judge, tests::healthy};
 
@@ -164,6 +165,24 @@ mod tests {
     fn pods_that_await_their_containers_are_progress() {
         let observed = observed(("Progressing", "True"), "in progress", 3);
         assert_eq!(judge(&observed).verdict, Verdict::Progressing);
+    }
+
+    #[test]
+    fn first_start_waits_for_the_database_and_not_for_the_address() {
+        let mut waiting = observed(("Progressing", "True"), "in progress", 3);
+        let host = observed(("HostReady", "False"), "TIM-K202 no address", 3);
+        waiting.conditions.extend(host.conditions);
+        for node in &mut waiting.nodes {
+            node.present = false;
+        }
+        waiting.managed_databases.push(ManagedDatabaseRow {
+            name: "db-1".into(),
+            state: "Provisioning".into(),
+            message: String::new(),
+        });
+        let found = judge(&waiting);
+        assert_eq!(found.verdict, Verdict::Progressing);
+        assert_eq!(found.reason, "no node is running yet: waiting for db-1");
     }
 
     #[test]
