@@ -47,7 +47,8 @@ pub(crate) async fn follow(node: &Layers) {
                 let reason =
                     reason.map_or_else(|| "timed out".to_owned(), |report| report.observed().to_owned());
                 let observed = format!("the withdrawal log cannot be copied to the backups: {reason}");
-                let report = Report::new(&storage::WITHDRAWAL_LOG_UNWRITABLE, observed);
+                let report = Report::new(&storage::WITHDRAWAL_LOG_UNWRITABLE, observed)
+                    .with_remedy("check the backup bucket and its credentials, or the backup directory");
                 node.health.decisions.raise(report);
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }

@@ -14,6 +14,7 @@ use tim_crds::{TimCluster, TimClusterSpec};
 use crate::platform::Platform;
 pub(crate) use host::address;
 pub use host::{certificate_host, url};
+pub(crate) use object_storage::written_field;
 pub use object_storage::{ID_KEY, id_to_record, object_storage_id, with_recorded_id};
 
 /// Returns the cluster with its short forms expanded. A reader without the operator's platform passes the

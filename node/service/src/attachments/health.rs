@@ -77,9 +77,13 @@ impl Attachments {
         let problem = match &probed {
             Ok(problem) => problem.clone(),
             Err(error) => {
+                let details = report(error);
+                self.log.warn(&details);
                 // The text of an S3 error varies, and the health registry would log each change.
-                self.log.warn(&report(error));
-                let observed = "the attachment store is unusable; the node's log has the reason";
+                let observed = match tim_blobs::wrong_setting(details.observed()) {
+                    Some(reason) => format!("attachments in s3://{}: {reason}", self.config().s3.bucket),
+                    None => "the attachment store is unusable; the node's log has the reason".to_owned(),
+                };
                 Some(Report::new(&storage::ATTACHMENT_STORE, observed))
             }
         };

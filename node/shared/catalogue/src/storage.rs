@@ -219,7 +219,7 @@ causes! {
         what: "The attachment store has failed.",
         why: "The directory or bucket is missing, full or unreachable, the credentials are unreadable or were refused, or a file is missing or damaged.",
         meaning: "Uploads or downloads fail. Messages are not affected, and deletions are retried.",
-        remedy: "read the reason in the node's log, and check the attachments section of the configuration",
+        remedy: "correct the bucket and its access keys, or the attachment directory; the node's log has the details",
         severity: Stays,
     }
 

@@ -18,7 +18,7 @@ pub use check::Check;
 pub use cipher::FileKey;
 pub use download::download;
 pub use owner::{Owner, Ownership, claim};
-pub use s3::{Retries, StaticKeys, client as s3_client, error_summary, static_keys, try_keys};
+pub use s3::{Retries, StaticKeys, client as s3_client, error_summary, static_keys, try_keys, wrong_setting};
 pub use staging::Staging;
 pub use writer::Writer;
 

@@ -6,8 +6,8 @@ mod http;
 mod keys;
 mod retries;
 
-pub use bucket::error_summary;
 pub(crate) use bucket::is_denied_listing;
+pub use bucket::{error_summary, wrong_setting};
 pub use keys::{StaticKeys, static_keys};
 pub use retries::Retries;
 

@@ -16,7 +16,7 @@ use crate::{
     intent::Intent,
     managed, names, node_config,
     observed::{Dsn, FailedAction, ListenerCertificate, Node, NodePhase, Observed, PodStart},
-    quantity,
+    quantity, short_forms,
 };
 
 /// Changed fields that one message names.
@@ -464,6 +464,7 @@ fn nodes(observed: &Observed, intent: &Intent, problems: &mut Vec<Problem>) {
         let input =
             inputs.find(|input| !observed.shared_disk && input.cause.0 == problem.report.cause().code);
         let field = input.map(|input| fields::of_setting(&input.setting).unwrap_or(input.setting.as_str()));
+        let field = field.map(|field| short_forms::written_field(&observed.cluster, field));
         problem.report = with_note(problem.report, field);
         if node.revision == intent.revision {
             problem.report = with_changes(observed, problem.report);

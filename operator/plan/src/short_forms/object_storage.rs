@@ -43,6 +43,28 @@ pub(super) fn expand(cluster: &mut TimCluster) {
     }
 }
 
+/// Returns the field that the user wrote for `field` of an expanded spec.
+pub(crate) fn written_field<'a>(cluster: &TimCluster, field: &'a str) -> &'a str {
+    let spec = &cluster.spec;
+    let (kind, s3) = match field {
+        "spec.attachments.s3" => ("attachments", spec.attachments.s3.as_ref()),
+        "spec.backup.s3" => (
+            "backups",
+            spec.backup.as_ref().and_then(|backup| backup.s3.as_ref()),
+        ),
+        _ => return field,
+    };
+    let (Some(bucket), Some(id)) = (spec.object_storage.as_deref(), object_storage_id(cluster)) else {
+        return field;
+    };
+    let derived = below(bucket, &[cluster.cluster_id().as_str(), kind, id.as_str()]);
+    if s3 == Some(&derived) {
+        "spec.objectStorage"
+    } else {
+        field
+    }
+}
+
 /// Replaces `from` by the prefix of that cluster's backups.
 fn expand_restore(spec: &mut TimClusterSpec) {
     let Some(restore) = &mut spec.restore else {
@@ -96,4 +118,21 @@ pub fn with_recorded_id(cluster: &TimCluster, recorded: Option<&str>) -> TimClus
         status.object_storage_id.get_or_insert_with(|| id.to_owned());
     }
     cluster
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derived_bucket_is_traced_to_the_short_form() {
+        let spec = json!({"objectStorage": {"bucket": "chat"}, "backup": {"s3": {"bucket": "own"}}});
+        let mut cluster = TimCluster::new("chat", serde_json::from_value(spec).unwrap());
+        expand(&mut cluster);
+        assert_eq!(
+            written_field(&cluster, "spec.attachments.s3"),
+            "spec.objectStorage"
+        );
+        assert_eq!(written_field(&cluster, "spec.backup.s3"), "spec.backup.s3");
+    }
 }

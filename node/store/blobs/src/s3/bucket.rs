@@ -110,22 +110,26 @@ pub(crate) fn is_denied_listing(error: &object_store::Error) -> bool {
     error.to_string().contains("the request needs s3:ListBucket")
 }
 
-/// Returns an error on one line. A refused key's error ends in a long response that differs with each
-/// request.
-pub fn error_summary(error: &str) -> String {
+/// Returns the cause of an error if it is a wrong key or bucket. Unlike the response, that text is the same
+/// for each request.
+pub fn wrong_setting(error: &str) -> Option<String> {
+    let has = |code: &str| error.contains(&format!("<Code>{code}</Code>"));
+    if has("NoSuchBucket") {
+        return Some("the bucket does not exist (NoSuchBucket)".to_owned());
+    }
     let codes = [
         "InvalidAccessKeyId",
         "SignatureDoesNotMatch",
         "InvalidToken",
         "ExpiredToken",
     ];
-    match codes
-        .iter()
-        .find(|code| error.contains(&format!("<Code>{code}</Code>")))
-    {
-        Some(code) => format!("the bucket refuses the access key ({code})"),
-        None => error.replace(['\r', '\n'], " "),
-    }
+    let code = codes.into_iter().find(|code| has(code))?;
+    Some(format!("the bucket refuses the access key ({code})"))
+}
+
+/// Returns an error on one line, and without the response if [`wrong_setting`] explains it.
+pub fn error_summary(error: &str) -> String {
+    wrong_setting(error).unwrap_or_else(|| error.replace(['\r', '\n'], " "))
 }
 
 #[cfg(test)]
@@ -133,12 +137,16 @@ mod tests {
     use super::error_summary;
 
     #[test]
-    fn refused_key_is_reported_without_the_response() {
+    fn wrong_key_or_bucket_is_reported_without_the_response() {
         let refusal =
             "GET in 3ms: <Error><Code>SignatureDoesNotMatch</Code>\n<RequestId>17</RequestId></Error>";
         assert_eq!(
             error_summary(refusal),
             "the bucket refuses the access key (SignatureDoesNotMatch)"
+        );
+        assert_eq!(
+            error_summary(&refusal.replace("SignatureDoesNotMatch", "NoSuchBucket")),
+            "the bucket does not exist (NoSuchBucket)"
         );
         assert_eq!(
             error_summary("needs\n<Code>AccessDenied</Code>"),

@@ -69,6 +69,13 @@ pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Ass
         .as_deref()
         .is_none_or(|own| own == node::NODE_UNREACHABLE.code);
     let is_explained = has_fault && (!is_symptom || code == node::NO_LEADER.code);
+    // Only the operator knows the field of the spec, which it appends.
+    if is_relayed && is_explained && nodes.code.as_deref() == Some(code) && text.starts_with(&nodes.reason) {
+        return Some(Assessment {
+            reason: text.to_owned(),
+            ..nodes.clone()
+        });
+    }
     if is_relayed && is_explained || code == node::NODE_UNREACHABLE.code && (has_fault || is_unknown) {
         return None;
     }
@@ -210,6 +217,18 @@ mod tests {
         let mut corrected = observed(FAULTS[0], "TIM-C102 invalid", 0);
         corrected.controller = Controller::Behind;
         assert_eq!(judge(&corrected).verdict, Verdict::Progressing);
+    }
+
+    #[test]
+    fn nodes_error_gets_the_field_from_the_operator() {
+        let reason = "chat-0: no such bucket (spec.objectStorage)";
+        let mut observed = observed(FAULTS[2], &format!("TIM-S122 {reason}"), 0);
+        let reply = observed.nodes[0].reply.as_mut().unwrap();
+        reply.causes.push(tim_proto::control::v1::Cause {
+            code: "TIM-S122".into(),
+            detail: "no such bucket".into(),
+        });
+        assert_eq!(judge(&observed).reason, reason);
     }
 
     #[test]
