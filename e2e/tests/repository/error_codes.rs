@@ -249,6 +249,11 @@ const NEED_NONE: [(&str, &str, &str); 54] = [
     (CONDITIONS, "MOVING_DATA", "progress; what stops it has a code"),
     (
         CONDITIONS,
+        "UPDATING_DATABASE",
+        "progress; it gets a code if it lasts",
+    ),
+    (
+        CONDITIONS,
         r#""Missing""#,
         "made within moments; what keeps it has a code",
     ),
