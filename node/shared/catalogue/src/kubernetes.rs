@@ -199,7 +199,7 @@ causes! {
         what: "The Secret of spec.storageKeySecretRef cannot be used.",
         why: "It does not exist yet, lacks the key, or a line is not 32 bytes in base64.",
         meaning: "Running nodes are unaffected. Updates wait, and the operator generates no key.",
-        remedy: "create the Secret, or check the secret manager that provides it",
+        remedy: "create the Secret, for example with kubectl tim prepare, or check the secret manager that provides it",
         severity: Retried,
     }
 

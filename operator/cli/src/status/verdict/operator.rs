@@ -79,34 +79,34 @@ pub(super) fn overrule(observed: &Observation, nodes: &Assessment) -> Option<Ass
     if is_relayed && is_explained || code == node::NODE_UNREACHABLE.code && (has_fault || is_unknown) {
         return None;
     }
-    let (verdict, state) = match nodes.verdict {
-        _ if is_unknown || has_fault && !is_symptom && nodes.code.as_deref() != Some(code) => (
-            if is_unknown {
-                Verdict::Degraded
-            } else {
-                nodes.verdict
-            },
-            format!("Also, {}.", nodes.reason),
-        ),
-        _ if serving == 0 && observed.replicas > 0 => {
-            (Verdict::Unavailable, "Clients cannot connect.".to_owned())
-        }
-        _ => (
-            Verdict::Degraded,
-            format!("{serving} of {} nodes are serving.", observed.replicas),
-        ),
+    let has_other_cause = is_unknown || has_fault && !is_symptom && nodes.code.as_deref() != Some(code);
+    let is_down = serving == 0 && observed.replicas > 0 && !is_unknown;
+    let verdict = if is_down || has_other_cause && nodes.verdict == Verdict::Unavailable {
+        Verdict::Unavailable
+    } else {
+        Verdict::Degraded
     };
-    let advice = tim_catalogue::find(code).map(|cause| {
-        // The catalogue describes the effect of a node's error on a cluster that serves.
-        if is_relayed && serving == 0 {
-            format!(" Try: {}.", cause.remedy)
+    let mut sentences = Vec::new();
+    if is_down {
+        sentences.push("Clients cannot connect.".to_owned());
+    } else if !has_other_cause {
+        sentences.push(format!("{serving} of {} nodes are serving.", observed.replicas));
+    }
+    if let Some(cause) = tim_catalogue::find(code) {
+        // The catalogue describes the effect of an error on a cluster that serves.
+        sentences.push(if is_down || is_relayed && serving == 0 {
+            format!("Try: {}.", cause.remedy)
         } else {
-            format!(" {}", with_remedy(cause))
-        }
-    });
+            with_remedy(cause)
+        });
+    }
+    // Last, so that the remedy follows its own cause.
+    if has_other_cause {
+        sentences.push(format!("Also, {}.", nodes.reason));
+    }
     Some(Assessment {
         code: Some(code.to_owned()),
-        ..Assessment::new(verdict, text, state + &advice.unwrap_or_default())
+        ..Assessment::new(verdict, text, sentences.join(" "))
     })
 }
 
@@ -229,6 +229,17 @@ mod tests {
             detail: "no such bucket".into(),
         });
         assert_eq!(judge(&observed).reason, reason);
+    }
+
+    #[test]
+    fn remedy_precedes_a_second_cause_and_no_node_is_said_to_run() {
+        let mut observed = observed(FAULTS[0], "TIM-K120 no key", 3);
+        observed.nodes[0].start_failure = Some(("TIM-C102".into(), "invalid".into()));
+        let remedy = tim_catalogue::kubernetes::PROVIDED_KEY_UNUSABLE.remedy;
+        assert_eq!(
+            judge(&observed).meaning,
+            format!("Clients cannot connect. Try: {remedy}. Also, no node is serving: invalid.")
+        );
     }
 
     #[test]
