@@ -9,6 +9,8 @@ use crate::target::{KubernetesTarget, Target as _, only_kubernetes};
 use crate::terminal::Terminal;
 use crate::verbs::up::source_failure;
 use kube::ResourceExt as _;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use tim_catalogue::{command_line, configuration};
 use tim_crds::TimCluster;
@@ -41,6 +43,11 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &PrepareArgume
     let target = only_kubernetes(&global, global.is_plugin, "prepare").await?;
     // First, so that a forgotten option leaves nothing behind.
     bucket_secret(terminal, &target, &cluster, arguments).await?;
+    let directory = DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&arguments.keys);
+    directory.map_err(|error| invalid(&arguments.keys, &format!("cannot be created: {error}")))?;
     if let Some(reference) = &cluster.spec.storage_key_secret_ref {
         let file = arguments.keys.join(STORAGE_KEY_FILE);
         storage_key(terminal, &target, &cluster, reference, &file).await?;
