@@ -323,7 +323,8 @@ fn only_the_clusters_own_endpoint_restarts_its_nodes() {
 #[test]
 fn production_ready_lists_what_is_missing_and_leaves_ready_alone() {
     let mut observed = running();
-    let unsaved = "a verified backup, proof that its key is saved outside Kubernetes";
+    let unsaved =
+        "a verified backup, proof that its key is saved outside Kubernetes (a backup with a recovery key)";
     assert_eq!(
         planned_condition(&observed, "ProductionReady"),
         format!("False lacks {unsaved}")

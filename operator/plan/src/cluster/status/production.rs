@@ -29,7 +29,7 @@ pub(super) fn condition(picture: &StatusInputs<'_>) -> Option<ConditionUpdate> {
         (cluster.spec.backup.is_none() || !is_verified, "a verified backup"),
         (
             !backup.is_key_saved,
-            "proof that its key is saved outside Kubernetes",
+            "proof that its key is saved outside Kubernetes (a backup with a recovery key)",
         ),
         (is_exposed, "TLS on a public listener"),
     ];
