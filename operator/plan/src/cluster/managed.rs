@@ -278,10 +278,7 @@ impl<'a> Facts<'a> {
     /// Returns whether a database in use is unready as expected, because it has just been updated.
     fn is_updating(&self, database: &Entry) -> bool {
         let updated = self.found(database).and_then(|found| found.updated);
-        // Creating an object sets that time too.
-        let is_recent = updated.is_some_and(|time| {
-            time >= database.since.0 && self.observed.now.duration_since(time) < waits::LONG
-        });
+        let is_recent = updated.is_some_and(|time| self.observed.now.duration_since(time) < waits::LONG);
         is_recent && self.unready(database).is_some()
     }
 
