@@ -11,6 +11,8 @@ template:
   kind: Cluster
   spec:
     instances: 3
+    # Nodes never close their connections, and a stopping primary refuses new ones for this many seconds.
+    smartShutdownTimeout: 5
     # By this label on the volume claims, the capacity follows their real size.
     inheritedMetadata:
       labels: {timcluster.io/volume-of: $(TIM_DATABASE)}
