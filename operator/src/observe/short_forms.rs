@@ -65,10 +65,15 @@ pub(super) fn service_without_address(cluster: &TimCluster, snapshot: &Snapshot)
 /// missing.
 fn unready_message(certificate: &DynamicObject) -> Option<String> {
     let conditions = certificate.data["status"]["conditions"].as_array()?;
-    ["Issuing", "Ready"].into_iter().find_map(|type_| {
+    let message = ["Issuing", "Ready"].into_iter().find_map(|type_| {
         let condition = conditions
             .iter()
             .find(|condition| condition["type"] == type_ && condition["status"] == "False")?;
-        condition["message"].as_str().map(str::to_owned)
+        condition["message"].as_str()
+    })?;
+    // cert-manager's message does not reveal a mistyped issuer.
+    Some(match certificate.data["spec"]["issuerRef"]["name"].as_str() {
+        Some(issuer) => format!("{message} (issuer {issuer})"),
+        None => message.to_owned(),
     })
 }
