@@ -32,13 +32,15 @@ impl OutputFormat {
 /// # Errors
 /// None in practice: the documents are plain data.
 pub fn write_document(terminal: &Terminal, format: OutputFormat, document: &impl Serialize) -> Outcome<()> {
-    // On an ASCII-only terminal, write JSON instead: it is valid YAML and can escape other characters.
-    let yaml = format == OutputFormat::Yaml && terminal.unicode();
-    let text = if yaml {
-        serde_yaml::to_string(document).map_err(|error| Failure::unexpected(&error))?
-    } else {
-        serde_json::to_string_pretty(document).map_err(|error| Failure::unexpected(&error))?
-    };
+    if format == OutputFormat::Yaml {
+        let yaml = serde_yaml::to_string(document).map_err(|error| Failure::unexpected(&error))?;
+        // Otherwise write JSON, which is valid YAML and can escape what the terminal lacks.
+        if terminal.unicode() || yaml.is_ascii() {
+            terminal.data(&yaml);
+            return Ok(());
+        }
+    }
+    let text = serde_json::to_string_pretty(document).map_err(|error| Failure::unexpected(&error))?;
     terminal.data(&text);
     Ok(())
 }
