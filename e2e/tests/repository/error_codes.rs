@@ -59,7 +59,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 54] = [
+const NEED_NONE: [(&str, &str, &str); 53] = [
     (
         "node/service/src/accounts/sign_on/failure.rs",
         "StatusCode::",
@@ -245,7 +245,6 @@ const NEED_NONE: [(&str, &str, &str); 54] = [
         "nodes report a code if it lasts",
     ),
     (CONDITIONS, r#""Working""#, "work goes on"),
-    (CONDITIONS, r#""Growing""#, "progress; what stops it has a code"),
     (CONDITIONS, "MOVING_DATA", "progress; what stops it has a code"),
     (
         CONDITIONS,

@@ -23,7 +23,7 @@ const RELAYED: [&str; 8] = [
     "TIM-S159", "TIM-R104", "TIM-R111", "TIM-R118", "TIM-R125", "TIM-R126", "TIM-R127", "TIM-R128",
 ];
 /// These need a model of their own. The named test follows their advice.
-const FOLLOWED_ELSEWHERE: [(&str, &str); 9] = [
+const FOLLOWED_ELSEWHERE: [(&str, &str); 11] = [
     ("TIM-K200", "status_names_what_the_host_lacks"),
     ("TIM-K201", "status_names_what_the_host_lacks"),
     ("TIM-K202", "status_names_what_the_host_lacks"),
@@ -41,6 +41,14 @@ const FOLLOWED_ELSEWHERE: [(&str, &str); 9] = [
     (
         "TIM-K225",
         "update_stops_at_an_unready_database_and_the_correction_reaches_it_first",
+    ),
+    (
+        "TIM-S220",
+        "cluster_is_unavailable_while_all_of_its_databases_await_the_replay",
+    ),
+    (
+        "TIM-S221",
+        "cluster_is_unavailable_while_all_of_its_databases_await_the_replay",
     ),
 ];
 
