@@ -3,6 +3,7 @@
 
 import { backoffMs } from "./backoff.ts";
 import { TimError } from "./errors.ts";
+import type { Response } from "./extension.ts";
 import {
   add,
   change,
@@ -86,15 +87,17 @@ export class Courier {
     }
   }
 
-  async #callAndKeep(request: Request, deadline: number): Promise<Payload[]> {
+  async #callAndKeep(given: Request, deadline: number): Promise<Payload[]> {
     // As after a lost response, only these are sent again.
-    const isResent = request.kind === "message" || request.kind === "extension";
+    const isResent = given.kind === "message" || given.kind === "extension";
+    let request = given;
     for (let wasConfirmed = false; ; ) {
       await this.#online(deadline);
       const before = this.#place();
       await this.#handOverOnce();
       let result: Payload[];
       try {
+        request = await this.#withPosition(request);
         result = await this.#host.call(request);
       } catch (error) {
         if (!isResent || !isFinal(error)) throw error;
@@ -106,6 +109,15 @@ export class Courier {
       if (!isResent) throw unconfirmed();
       wasConfirmed = true;
     }
+  }
+
+  /** Names the newest message in a `hide`, so that a repetition covers the same ones. An empty chat has none. */
+  async #withPosition(request: Request): Promise<Request> {
+    if (!lacksPosition(request.payload)) return request;
+    const { peer, room } = request.payload as Subject;
+    const [page] = await this.#request({ op: "history", peer, room, limit: 1 });
+    const mid = (page as Response).messages?.[0]?.message.mid;
+    return { ...request, payload: { ...request.payload, mid } };
   }
 
   /** Returns false if the host that has confirmed the write is gone before its events are kept. */
@@ -206,8 +218,8 @@ export class Courier {
       () => true,
       () => false,
     );
-    const done: Repeat[] = [];
-    for (const repeat of entry.repeats) {
+    const done = entry.repeats.filter(lacksPosition);
+    for (const repeat of entry.repeats.filter((each) => !lacksPosition(each))) {
       try {
         const { call } = this.#host;
         await (repeat.op ? this.#request(repeat) : call({ kind: "write", command: Command.Nodes, payload: repeat }));
@@ -283,6 +295,9 @@ function subjectsOfEvents({ command, payload }: Request, result?: Payload): Subj
   const founded = (result as Subject | undefined)?.room;
   return EVENT_OPERATIONS.has(op) ? [{ peer, room }, ...(founded ? [{ room: founded }] : [])] : [];
 }
+
+/** Repeating such a write would also cover the messages that have arrived since. */
+const lacksPosition = ({ op, mid }: Repeat) => op === "hide" && mid === undefined;
 
 const isFinal = (error: unknown) =>
   error instanceof TimError && error.kind === "rejected" && !error.temporary && error.reason !== "rewind";
