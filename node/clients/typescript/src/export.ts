@@ -6,19 +6,26 @@ import { TimError } from "./errors.ts";
 import { type Contact, type HistoryMessage, toTarget } from "./extension.ts";
 import { type Conversation, conversationId } from "./model.ts";
 import { toUtf8 } from "./platform.ts";
+import type { PrivateContacts } from "./private_contacts.ts";
 import { type Int64, toBase64 } from "./wire.ts";
 
 const PAGE_SIZE = 100;
+/** More than a device's history of one contact can hold. */
+const PRIVATE_MESSAGES_MAX = 2 ** 30;
 
 /** Yields the lines. It holds the conversation list and one page of messages in memory. */
 export async function* exportLines(client: Client, name?: string, keys?: DeviceKeys): AsyncGenerator<string> {
-  let records = 0;
+  let [records, unreadable, incomplete] = [0, 0, 0];
   for await (const record of exportRecords(client, name, keys)) {
     records++;
-    yield `${JSON.stringify(record, (_, value) => (value === false ? undefined : value))}\n`;
+    if ("unreadable" in record) unreadable++;
+    if ("incomplete" in record && record.incomplete) incomplete++;
+    yield toLine(record);
   }
-  yield `${JSON.stringify({ type: "end", records })}\n`;
+  yield toLine({ type: "end", records, unreadable: unreadable || undefined, incomplete: incomplete || undefined });
 }
+
+const toLine = (record: object) => `${JSON.stringify(record, (_, value) => (value === false ? undefined : value))}\n`;
 
 async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys): AsyncGenerator<object> {
   const status = keys && (await client.encryption.status());
@@ -51,6 +58,7 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
     yield* messageRecords(client, { room });
   }
   for (const room of await client.blockedRooms()) yield { type: "room", room, relation: "blocked" };
+  if (await client.hasPrivateContacts()) yield* privateRecords(await client.privateContacts());
 
   // It comes last, so that the vault holds the identities that the export has pinned.
   const identity = status !== "notSetUp" && (await keys?.run<string | null>("exportIdentity"));
@@ -91,6 +99,27 @@ async function* messageRecords(client: Client, conversation: Conversation): Asyn
     const lowest = messages.at(-1)?.mid;
     if (!more || lowest === undefined || lowest >= (before ?? Infinity)) return;
     before = lowest;
+  }
+}
+
+/** The history is this device's, so it first fetches what the mailboxes still hold. */
+async function* privateRecords(contacts: PrivateContacts): AsyncGenerator<object> {
+  await contacts.sync();
+  for (const { id: contact } of contacts.list) {
+    // A contact's cluster that is down must not stop the export.
+    const isFetched = await contacts.fetch(contact).then(
+      () => true,
+      () => false,
+    );
+    const current = contacts.list.find(({ id }) => id === contact);
+    if (!current) continue;
+    const { name, account, fingerprint, incomplete } = current;
+    yield { type: "privateContact", contact, name, account, fingerprint, incomplete: incomplete || !isFetched };
+    const messages = await contacts.history(contact, { limit: PRIVATE_MESSAGES_MAX });
+    for (const { id, own, sentMs: sentAt, text, replyTo, edited, revoked, ...rest } of messages.reverse()) {
+      const reactions = { ownReaction: rest.ownReaction, contactReaction: rest.contactReaction };
+      if (!revoked) yield { type: "privateMessage", contact, id, own, sentAt, text, replyTo, edited, ...reactions };
+    }
   }
 }
 

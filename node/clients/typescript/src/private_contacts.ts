@@ -82,6 +82,11 @@ export class PrivateContacts {
     return this.#change("privateSync");
   }
 
+  /** Fetches a contact's messages now, which otherwise happens in the background. */
+  fetch(contact: string): Promise<void> {
+    return this.#change("privatePoll", { contact });
+  }
+
   /** `name` is the user's label for the guest. The invitation works once, within 7 days. */
   async invite(name = ""): Promise<PrivateInvitation> {
     await this.#connections.to(this.#session.url).connect();
