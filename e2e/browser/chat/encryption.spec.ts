@@ -8,6 +8,7 @@ import {
   actOn,
   addressOf,
   choose,
+  download,
   friends,
   hasReceipt,
   LOGIN,
@@ -42,12 +43,6 @@ async function setUp(tab: Tab): Promise<string> {
   await press(tab, "Account and settings");
   await pick(tab, "Set up encryption");
   return saveRecoveryKey(tab);
-}
-
-async function download(tab: Tab, start: () => Promise<void>): Promise<string> {
-  const event = tab.page.waitForEvent("download");
-  await start();
-  return (await event).path();
 }
 
 /** Reports bob's message in the open room twice, then bob and the room. */
@@ -230,6 +225,14 @@ test.describe("between two browsers", () => {
     await phone.shows(".unreadable .text", "Enter the recovery key");
     await phone.hides(".composer");
     await phone.review("new-device");
+    await press(phone, "Account and settings");
+    await pick(phone, "Export my data");
+    await phone.shows("dialog h2", "Export my data");
+    await phone.review("export-without-keys");
+    await pick(phone, "Export");
+    await phone.shows("#settings-state", /cannot read are missing: 5\. Private chats are missing/);
+    await phone.review("incomplete-export");
+    await pick(phone, "Close");
     await press(phone, "Enter recovery key");
     await submit(phone, key.slice(1));
     await phone.shows("dialog .error", "The recovery key is incomplete or mistyped");

@@ -1,11 +1,14 @@
+import { readFile } from "node:fs/promises";
 import { expect, test } from "../support/fixtures.ts";
 import { holdFrames } from "../support/hold.ts";
+import { expectErased } from "../support/stores.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
   addressOf,
   choose,
   confirmInDetails,
+  download,
   hasReceipt,
   LOGIN,
   logIn,
@@ -148,7 +151,7 @@ test("a damaged, own, used, withdrawn or expired invitation shows its cause", as
   await expect(carol.at("#conversations .tag")).toHaveCount(0);
 });
 
-test("deleting the account deletes its mailboxes", async ({ open }) => {
+test("deleting the account deletes its mailboxes, and erases the browser's stores", async ({ open }) => {
   const [alice, bob] = await users(open);
   const { invitation } = await inviteFirst(alice, "Bob");
   await startAccepting(bob);
@@ -156,13 +159,37 @@ test("deleting the account deletes its mailboxes", async ({ open }) => {
   await bob.shows("#peer", "Alice");
   await press(alice, "Account and settings");
   await pick(alice, "Delete account…");
+  await alice.shows("dialog p", "Private contacts keep your messages");
   await alice.enter("dialog [type=password]", "secret");
   await alice.shows("#toast", "Your account was deleted.");
+  await expectErased(alice.page);
   await say(bob, "still there?");
   await bob.shows("#peer-state", "no longer receives your messages");
 });
 
-test("a second device catches up, and a message written offline arrives once", async ({ open, cluster }) => {
+/** Removes `lost` while its page is closed, from a browser without keys. */
+async function removeWithoutKeys(lost: Tab, other: Tab, key: string): Promise<void> {
+  await lost.page.goto("about:blank");
+
+  await press(other, "Account and settings");
+  await pick(other, "Delete keys here");
+  await pick(other, "Delete keys");
+  await other.shows("#encryption-state", "needs your recovery key");
+  await other.click("#devices button", "Remove");
+  await other.shows("dialog p", "Your recovery key replaces the keys");
+  await other.review("remove-without-keys");
+  await submit(other, key);
+  await other.shows("dialog h2", "Change your password");
+  await other.review("new-password");
+  await pick(other, "Cancel");
+  // A device that still had the keys would be listed.
+  await expect(other.at("#devices li")).toHaveText([/This device · has keys/]);
+}
+
+test("a second device exports and catches up, a message written offline arrives once, and a removal replaces the keys", async ({
+  open,
+  cluster,
+}) => {
   const [alice, bob] = await users(open);
   const { key, invitation } = await inviteFirst(alice, "Bob");
   await startAccepting(bob);
@@ -175,8 +202,19 @@ test("a second device catches up, and a message written offline arrives once", a
   const second = await open(LOGIN);
   await logIn(second, "alice");
   await press(second, "Account and settings");
-  await pick(second, "Enter recovery key");
-  await submit(second, key);
+  await second.shows("#encryption-state", "needs your recovery key");
+  await pick(second, "Delete account…");
+  await second.shows("dialog p", "Enter your recovery key in the settings first");
+  await second.review("delete-without-keys");
+  await pick(second, "Cancel");
+  await pick(second, "Export my data");
+  const lines = (await readFile(await download(second, () => submit(second, key)), "utf8")).trim().split("\n");
+  expect(lines.map((line) => JSON.parse(line)).filter(({ type }) => type.startsWith("private"))).toMatchObject([
+    { type: "privateContact", name: "Bob", account: await addressOf(bob) },
+    { type: "privateMessage", text: "second", own: true },
+    { type: "privateMessage", text: "first" },
+  ]);
+  await second.shows("#settings-state", /The file is not encrypted\.$/);
   await expect(second.at("dialog[open]")).toHaveCount(1);
   await pick(second, "Close");
   await choose(second, "Bob");
@@ -202,6 +240,7 @@ test("a second device catches up, and a message written offline arrives once", a
   await confirmInDetails(alice, "Block");
   await second.shows(".restriction", "This private contact does not exist any more.");
   await expect(second.at(".messages > li")).toHaveCount(0);
+  await removeWithoutKeys(second, alice, key);
   for (const tab of [alice, bob, second]) tab.expectedProblems.push(/net::ERR_CONNECTION_REFUSED/);
 });
 

@@ -84,6 +84,13 @@ export function usersByForm(open: Open, names = ["alice", "bob"]): Promise<Tab[]
   );
 }
 
+/** Resolves to the path of the file that `start` downloads. */
+export async function download(tab: Tab, start: () => Promise<void>): Promise<string> {
+  const event = tab.page.waitForEvent("download");
+  await start();
+  return (await event).path();
+}
+
 /** Fills the open form's text fields in order, and submits it. */
 export async function submit(tab: Tab, ...values: string[]): Promise<void> {
   const fields = tab.at("dialog[open]:not(#settings) form:not([aria-busy]) input:not([type])");

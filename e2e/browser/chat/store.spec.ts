@@ -62,6 +62,39 @@ test("the stores hold no text and no extractable key, and a logout leaves nothin
   await expect.poll(() => storedIn(page)).toEqual({ localStorage: {}, sessionStorage: {}, databases: {} });
 });
 
+test("a removal erases every store of its owner, and none of another user", async ({ page }) => {
+  const fill = (name: string) =>
+    page.evaluate(
+      async ([name, work]) => {
+        const all = stores as unknown as Record<string, (id: string, area: string) => { set(value: string): void }>;
+        for (const [id, area] of [
+          [name, "localStorage"],
+          [`address of ${name}`, "sessionStorage"],
+        ]) {
+          for (const slot of ["savedCall", "savedWork", "joinRequests"]) all[slot](id, area).set("secret");
+          for (const key of [id, `${id}.outbox`]) await stores.deviceStore().save(key, Uint8Array.of(1), undefined);
+          const drafts = new stores.LoginArea(id);
+          await drafts.read("");
+          await drafts.persist(true);
+          await drafts.write(work);
+          all.plainDrafts(id, area).set("secret");
+          await new stores.History(id).write(work);
+          await stores.indexedDbStorage(`tim.history.${id}`).write(work);
+        }
+      },
+      [name, WORK] as const,
+    );
+  await fill("bob");
+  const bobs = await storedIn(page);
+  await fill("alice");
+  await page.evaluate(() => {
+    for (const key of ["name", "push", "notify", "declined"]) localStorage[`tim.${key}`] = '"alice"';
+    const ids = ["alice", "address of alice"];
+    return stores.eraseStores({ names: ids, accounts: ids }, "removal");
+  });
+  await expect.poll(() => storedIn(page)).toEqual(bobs);
+});
+
 test("a logout during the creation of the keys leaves nothing", async ({ page }) => {
   await page.evaluate(async (work) => {
     const eraseAtNextKey = (store: { erase(): void }, database: string) => {

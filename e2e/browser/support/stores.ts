@@ -2,8 +2,9 @@
 
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
-import type { BrowserContext, Page } from "@playwright/test";
+import { type BrowserContext, expect, type Page } from "@playwright/test";
 import type { AppStorage } from "../../../node/clients/typescript/src/app/index.ts";
+import type { DeviceStore } from "../../../node/clients/typescript/src/index.ts";
 
 export type Entries = [key: string, value: string][];
 
@@ -20,11 +21,13 @@ declare global {
     History: new (name: string) => AppStorage & { erase(): void };
     LoginArea: new (name: string) => LoginArea;
     eraseOtherHistories(): Promise<void>;
+    eraseStores(owner: { names: string[]; accounts: string[] }, ending: "logout" | "removal"): Promise<void>;
+    deviceStore(): DeviceStore;
   };
 }
 
 const WEB = new URL("../../../node/clients/web/", import.meta.url);
-const MODULES = ["@timcluster/client/app", "./account/history.js", "./account/login_area.js"];
+const MODULES = ["@timcluster/client/app", "./account/history.js", "./account/login_area.js", "./shared/storage.js"];
 let script: string | undefined;
 
 /** Opens an empty page. Only the default origin is a secure context. No request leaves the browser. */
@@ -43,7 +46,7 @@ export async function openStores(context: BrowserContext, origin = "https://chat
   return page;
 }
 
-/** Returns all that a page's origin has in Web Storage and IndexedDB. A key appears as its properties. */
+/** Returns all that a page's origin has in Web Storage and IndexedDB. A key appears as its properties, and bytes as text. */
 export const storedIn = (page: Page) =>
   page.evaluate(async () => {
     const result = <T>(request: IDBRequest<T>) =>
@@ -59,11 +62,25 @@ export const storedIn = (page: Page) =>
       const store = database.transaction(database.objectStoreNames[0]).objectStore(database.objectStoreNames[0]);
       const [keys, values] = await Promise.all([result(store.getAllKeys()), result(store.getAll())]);
       database.close();
-      const shown = values.map((it) => (it?.algorithm ? { ...it.algorithm, extractable: it.extractable } : it));
+      const shown = values.map((it) => {
+        if (it instanceof Uint8Array) return new TextDecoder().decode(it);
+        return it?.algorithm ? { ...it.algorithm, extractable: it.extractable } : it;
+      });
       databases[name] = Object.fromEntries(keys.map((key, index) => [key, shown[index]]));
     }
     return { localStorage: { ...localStorage }, sessionStorage: { ...sessionStorage }, databases };
   });
+
+/** Expects that a page's origin holds nothing but the device's ID, in any kind of storage. */
+export async function expectErased(page: Page): Promise<void> {
+  const left = async () => {
+    const { databases, ...areas } = await storedIn(page);
+    const entries = Object.values(databases).flatMap(Object.entries);
+    return { ...areas, entries, caches: await page.evaluate(() => caches.keys()) };
+  };
+  const localStorage = { "tim.device": expect.any(String) };
+  await expect.poll(left).toEqual({ localStorage, sessionStorage: {}, entries: [], caches: [] });
+}
 
 /** Leaves no room in `localStorage`, until the entry `filler` is removed. */
 export const fillLocalStorage = (page: Page) =>

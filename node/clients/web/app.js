@@ -9,10 +9,19 @@ import { messengerView } from "./messenger_view.js";
 import { clearHash } from "./shared/navigation.js";
 import { loaded, panels, signOn } from "./on_demand.js";
 import { workerUrl } from "./account/push.js";
-import { Code, TimError } from "@timcluster/client";
+import { TimError } from "@timcluster/client";
 import { about, checkServer, hideRewind, providers, tenant } from "./shared/server.js";
-import { currentLogin, lastingLogin, lastName, savedAbout, savedSignOn, session, theme } from "./shared/storage.js";
-import { connect, eraseWork, keepWork, savedLogin, stayLoggedIn } from "./account/session.js";
+import {
+  currentLogin,
+  eraseStores,
+  lastingLogin,
+  lastName,
+  savedAbout,
+  savedSignOn,
+  session,
+  theme,
+} from "./shared/storage.js";
+import { connect, keepWork, ownerOf, savedLogin, stayLoggedIn } from "./account/session.js";
 import { tabTurn } from "@timcluster/client/app";
 
 /** @import { Chat } from "./chat.js" */
@@ -94,11 +103,8 @@ async function showEnded(error, chat) {
   // The device may be lost.
   chat?.history?.erase();
   switchTo("resuming");
-  // Any other error may be temporary, and a login elsewhere leaves the credential valid.
-  const login = currentLogin();
-  const isRevoked = error.kind === "loggedOut" && login?.signOn && (await signOns?.isRevoked(login));
-  if (isRevoked) return discardLogin(t`The session has ended. Log in again.`);
-  if (error.code === Code.Token) return discardLogin(describe(error, "login"));
+  const problem = await (await panels()).handleRefusal(error);
+  if (problem) return discardLogin(problem);
   if (error.kind !== "timeout") session.set(undefined);
   showEntrance(describe(error, "login"));
 }
@@ -143,8 +149,8 @@ function showMessenger(chat, name) {
     if (state === "online") checkServer(client.server);
     if (state !== "closed") return;
     if (chat.ended === "otherTab") return showPaused(name);
-    if (error && chat.ended !== "loggedOut") return void showEnded(error, chat);
-    for (const each of [chat, address?.chat]) if (each) eraseWork(each);
+    if (error && chat.ended !== "loggedOut") return void attempt(showEnded(error, chat));
+    eraseStores(ownerOf(name, chat.me, address?.chat?.me), "logout");
     showLoggedOut(name);
   });
   // The credential may be lost. Only a session that has used the password can replace it.
@@ -205,7 +211,7 @@ async function resume() {
   } catch (error) {
     if (!(error instanceof TimError)) throw error;
     if (opened?.ended === "otherTab") showPaused(saved.name);
-    else showEnded(error, opened);
+    else attempt(showEnded(error, opened));
   }
 }
 

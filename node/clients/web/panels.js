@@ -1,7 +1,7 @@
 // The dialogs and panels, as one import.
 
 export { callButton } from "./calls/call_button.js";
-export { deleteAccount, replaceTemporaryPassword } from "./account/account_forms.js";
+export { replaceTemporaryPassword } from "./account/account_forms.js";
 export { askForDisplayName } from "./account/display_name.js";
 export { loginView } from "./account/login.js";
 export { DetailsView } from "./conversations/details_view.js";
@@ -13,6 +13,7 @@ export { showForward, showHidden, showPins } from "./conversations/pickers.js";
 export { chatShortcuts } from "./conversations/shortcuts.ts";
 export { offerNotifications } from "./account/notification_offer.ts";
 export { reportStrayMentions } from "./text/stray_mentions.ts";
+export { eraseDevice, findOwner, handleRefusal } from "./account/removal.js";
 export { shareLogin } from "./account/push_login.js";
 export { settingsView } from "./account/settings_view.js";
 // biome-ignore lint/style/noRestrictedImports: only lazy_forward.ts uses it, for the SDK itself

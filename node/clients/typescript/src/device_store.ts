@@ -10,7 +10,15 @@ export interface DeviceStore {
   save(account: string, state: Uint8Array | undefined, previous: Uint8Array | undefined): Promise<boolean>;
 }
 
+export interface BrowserDeviceStore extends DeviceStore {
+  /** Deletes all that it holds of an account: the keys, the private contacts with their messages, and an address's outbox. */
+  erase(account: string): Promise<void>;
+}
+
 const STATES = "states";
+
+/** The name under which a store holds an address's outbox. */
+export const outboxOf = (account: string) => `${account}.outbox`;
 
 export const sameBytes = (one?: Uint8Array, other?: Uint8Array) =>
   one?.length === other?.length && (one ?? new Uint8Array()).every((byte, index) => byte === other?.[index]);
@@ -21,7 +29,7 @@ export const sameBytes = (one?: Uint8Array, other?: Uint8Array) =>
  * When it first saves a state, it requests persistent storage. `onEvictable` is called if it does not get it, with whether that
  * state is the account's first in this browser.
  */
-export function indexedDbStore(name = "tim.encryption", onEvictable?: (isNew: boolean) => void): DeviceStore {
+export function indexedDbStore(name = "tim.encryption", onEvictable?: (isNew: boolean) => void): BrowserDeviceStore {
   let isRequested = false;
   const persist = async (isNew: boolean) => {
     if (isRequested) return;
@@ -70,6 +78,12 @@ export function indexedDbStore(name = "tim.encryption", onEvictable?: (isNew: bo
       // Not awaited, because Firefox asks the user.
       if (isSaved && state) void persist(!previous);
       return isSaved;
+    },
+    async erase(account) {
+      await transact(await open(), account, (states) => {
+        states.delete(account);
+        states.delete(outboxOf(account));
+      });
     },
   };
 }

@@ -4,7 +4,7 @@ export { type CallRecord, callRecord, formatDuration } from "./call_signals.ts";
 export { Client } from "./client.ts";
 export type { Credentials, DeviceCredentials, Socket, State } from "./connection.ts";
 export type { SavedList } from "./conversation_list.ts";
-export { type DeviceStore, indexedDbStore } from "./device_store.ts";
+export { type BrowserDeviceStore, type DeviceStore, indexedDbStore } from "./device_store.ts";
 export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "./encryption.ts";
 export { Code, type ErrorKind, TimError } from "./errors.ts";
 export type {

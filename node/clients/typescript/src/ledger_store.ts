@@ -1,6 +1,6 @@
 // Saves an address's ledger beside its device's keys.
 
-import type { DeviceStore } from "./device_store.ts";
+import { type DeviceStore, outboxOf } from "./device_store.ts";
 import { TimError } from "./errors.ts";
 import { isSame, type Ledger } from "./ledger.ts";
 import { fromUtf8, toUtf8 } from "./platform.ts";
@@ -22,7 +22,7 @@ export class LedgerStore {
   constructor(store: DeviceStore, account: string, report: (error: TimError) => void) {
     this.#store = store;
     this.#account = account;
-    this.#key = `${account}.outbox`;
+    this.#key = outboxOf(account);
     this.#report = report;
     this.#tail = this.#load().catch((cause) => this.#failed(cause));
   }

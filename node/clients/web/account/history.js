@@ -1,21 +1,14 @@
 // The list and the messages of a user who stays logged in. They are only a copy of the server's, so they can be dropped at any time.
 
 import { encryptedStorage, indexedDbStorage, memoryStorage } from "@timcluster/client/app";
-import { lastingLogin } from "../shared/storage.js";
+import { databaseNames, deleteDatabase, encryptedHistory, lastingLogin, plainHistory } from "../shared/storage.js";
 import { packedStorage } from "./packed_storage.js";
-import { canEncrypt, deleteDatabase, StoreKey } from "./store_key.js";
+import { canEncrypt, StoreKey } from "./store_key.js";
 
 /** @import { AppStorage, StorageChange } from "@timcluster/client/app" */
 
-const PREFIX = "tim.history.";
-
-/**
- * Returns the names of the plaintext database and the encrypted one. The page of 0.6.0 takes the second for another
- * login's and deletes it, so a rollback leaves no outdated copy.
- * @param {string} name
- * @returns {[string, string]}
- */
-const databasesOf = (name) => [PREFIX + name, `${PREFIX}v2:${name}`];
+/** @type {(name: string) => [plain: string, encrypted: string]} */
+const databasesOf = (name) => [plainHistory(name), encryptedHistory(name)];
 
 /** @param {AppStorage} storage @param {CryptoKey} key */
 const encrypted = async (storage, key) => packedStorage(await encryptedStorage(storage, key));
@@ -88,12 +81,8 @@ export class History {
 
 /** Deletes every history whose login is no longer stored. */
 export async function eraseOtherHistories() {
-  try {
-    for (const { name = "" } of await indexedDB.databases()) {
-      const login = lastingLogin.get();
-      if (name.startsWith(PREFIX) && !(login && databasesOf(login.name).includes(name))) deleteDatabase(name);
-    }
-  } catch {
-    // The browser blocks storage.
+  for (const name of await databaseNames()) {
+    const login = lastingLogin.get();
+    if (name.startsWith(plainHistory("")) && !(login && databasesOf(login.name).includes(name))) deleteDatabase(name);
   }
 }

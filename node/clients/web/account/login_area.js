@@ -2,8 +2,8 @@
 // saved beside the login. `isSaved` reports which messages a reload would find.
 
 import { encryptedStorage, memoryStorage } from "@timcluster/client/app";
-import { encryptedDrafts, plainDrafts } from "../shared/storage.js";
-import { canEncrypt, deleteDatabase, StoreKey } from "./store_key.js";
+import { deleteDatabase, draftsKeyDatabase, encryptedDrafts, plainDrafts } from "../shared/storage.js";
+import { canEncrypt, StoreKey } from "./store_key.js";
 
 /** @import { AppStorage, StorageChange } from "@timcluster/client/app" */
 /** @import { Slot } from "../shared/storage.js" */
@@ -43,11 +43,11 @@ export class LoginArea {
 
   /** @param {string} name */
   constructor(name) {
-    this.#database = `tim.key.${name}`;
+    this.#database = draftsKeyDatabase(name);
     this.#copies = [
       { slot: encryptedDrafts(name) },
-      { slot: plainDrafts("localStorage", name) },
-      { slot: plainDrafts("sessionStorage", name) },
+      { slot: plainDrafts(name, "localStorage") },
+      { slot: plainDrafts(name, "sessionStorage") },
     ];
   }
 
@@ -56,6 +56,11 @@ export class LoginArea {
     this.#loaded ??= this.#load();
     await this.#loaded;
     return this.#memory.read(prefix);
+  }
+
+  /** Returns the account that last used it. */
+  async account() {
+    return accountOf(new Map(await this.read("device")));
   }
 
   /** @param {StorageChange[]} changes */

@@ -157,19 +157,10 @@ export class AddressSession {
     });
   }
 
-  /**
-   * An account and its address share their devices, but not their keys. For each device with keys of the one that is
-   * not `shown`, this returns that chat.
-   * @param {Chat} shown
-   */
-  async otherKeys(shown) {
-    /** @type {Record<string, Chat[]>} Without a prototype, because users choose the IDs. */
-    const holders = Object.create(null);
+  /** Returns the account's session or the address's, whichever is not `shown`, if it is online. @param {Chat} shown */
+  otherThan(shown) {
     const other = shown.isAddress ? this.#local : this.chat;
-    if (other?.client.state === "online" && (await other.keys.refresh()) === "ready") {
-      for (const { id } of await other.client.encryption.devices()) holders[id] = [other];
-    }
-    return holders;
+    return other?.client.state === "online" ? other : undefined;
   }
 
   async #resume() {
@@ -183,8 +174,7 @@ export class AddressSession {
 
   /** Names the hosts of an address that has left this server. By default, it is the one that this browser has had. */
   async #announceMove(address = "") {
-    const [[, saved = ""] = []] = await new LoginArea(addressSession(this.#local.me)).read("device");
-    const former = address || saved.match(/"account":"([^"]+)/)?.[1];
+    const former = address || (await new LoginArea(addressSession(this.#local.me)).account());
     const found = former ? await this.#local.client.network.find(former) : undefined;
     const hasMoved = found?.hosts.every(({ id }) => id !== found.cluster.id) ?? false;
     if (found && hasMoved) toast(movedText(found.hosts.map(hostName).join(", ")));

@@ -3,7 +3,7 @@
 import { t } from "../shared/i18n.js";
 import { panels } from "../on_demand.js";
 import { isNetworkId } from "@timcluster/client";
-import { notifiedAccount, pushAccount } from "../shared/storage.js";
+import { notifiedAccount, pushAccount, pushCache } from "../shared/storage.js";
 
 /** @import { Client } from "@timcluster/client" */
 
@@ -71,7 +71,7 @@ export async function startNotifications(client) {
 /** Removing the worker ends its subscription. */
 async function unsubscribe() {
   pushAccount.set(undefined);
-  await caches.delete("tim.push");
+  await pushCache.delete();
   await (await navigator.serviceWorker.getRegistration(SCOPE))?.unregister();
 }
 

@@ -1,12 +1,19 @@
 // Opens the app layer for a login, with the browser's storage.
 
-import { indexedDbStore } from "@timcluster/client";
 import { Messenger } from "@timcluster/client/app";
 import { Chat } from "../chat.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { showRewind, socketUrl, tenant } from "../shared/server.js";
-import { currentLogin, deviceId, lastingLogin, savedCall, savedWork, staysLoggedIn } from "../shared/storage.js";
+import {
+  currentLogin,
+  deviceId,
+  deviceStore,
+  lastingLogin,
+  savedWork,
+  staysLoggedIn,
+  writers,
+} from "../shared/storage.js";
 import { PAGE_MESSAGES } from "../thread/thread.js";
 import { deviceName } from "./device_name.js";
 import { History } from "./history.js";
@@ -62,10 +69,15 @@ function firstAttempt(messenger) {
 export async function connect(name, credentials, { prepare, stays, ...overrides } = {}) {
   const area = new LoginArea(name);
   const history = stays ? new History(name) : undefined;
+  const erase = () => {
+    area.erase();
+    history?.erase();
+  };
+  writers.set(name, erase);
   const messenger = await Messenger.open({
     url: socketUrl,
     credentials,
-    encryption: indexedDbStore(undefined, (isNew) => isNew && toast(EVICTABLE)),
+    encryption: deviceStore((isNew) => isNew && toast(EVICTABLE)),
     storage: area,
     keep: "drafts",
     history,
@@ -87,8 +99,7 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
   });
   if (chat.ended !== "otherAccount") return chat;
   // The name has passed to another account, which must not see these drafts.
-  area.erase();
-  history?.erase();
+  erase();
   return connect(name, credentials, { prepare, stays, ...overrides });
 }
 
@@ -114,11 +125,8 @@ export async function keepWork(chat) {
   if (threads.length > 0 && (await area.save(isOpen))) saved.set(status ? { status } : undefined);
 }
 
-/** Deletes the drafts, unsent text and history with their keys, and the status. @param {Chat} chat */
-export function eraseWork({ area, history, me }) {
-  history?.erase();
-  area.erase();
-  savedWork(me).set(undefined);
-  savedCall(me).set(undefined);
-  new LoginArea(addressSession(me)).erase();
-}
+/** Returns the owner of a login's stores. @param {string} name @param {string} account @param {string} [address] */
+export const ownerOf = (name, account, address) => ({
+  names: [name, addressSession(account)],
+  accounts: address ? [account, address] : [account],
+});

@@ -1,11 +1,11 @@
 // The account dialog: profile, invitation link, status, theme, notifications, encryption, devices, export, deletion and logout.
 
-import { changePassword, deleteAccount, exportAccount } from "./account_forms.js";
+import { changePassword } from "./account_forms.js";
 import { loaded, rareForms, recovery } from "../on_demand.js";
 import { playSound } from "./alerts.js";
 import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
-import { prepareDevice, removeKeyDevice, resetIdentity } from "../encryption/encryption_forms.js";
+import { prepareDevice, resetIdentity } from "../encryption/encryption_forms.js";
 import { describe } from "../shared/errors.js";
 import { dayLabel } from "../shared/format.js";
 import { withdrawOffer } from "./notification_offer.ts";
@@ -27,6 +27,8 @@ const ENCRYPTION = {
   removed: t`This device was removed. It needs your recovery key again.`,
   ready: t`This device has your keys. Your fingerprint:`,
 };
+
+const dataForms = () => loaded(import("./data_forms.js"));
 
 /**
  * Returns the function that opens the dialog.
@@ -50,28 +52,23 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     return action().then(refresh).catch(report);
   };
 
-  /** Replaces the keys of each account in which the device has some. @param {string} id @param {Chat[]} holders */
-  async function removeWithKeys(id, holders) {
-    for (const holder of holders) {
-      if (!(await removeKeyDevice(holder, id))) return;
-    }
+  /** @param {string} id */
+  async function remove(id) {
+    const { removeDevice } = await loaded(import("./device_removal.js"));
+    const other = address?.otherThan(chat);
+    const hadKeys = await removeDevice(other ? [chat, other] : [chat], id);
+    const local = address?.local ?? chat;
     const reason = t`The removed device may know your password. With it, it could log in and replace your keys.`;
-    if (!savedSignOn(name)) changePassword(client, name, reason);
+    if (hadKeys && !local.isAddress && !savedSignOn(name)) changePassword(local.client, name, reason);
   }
 
-  /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {Chat[]} holders */
-  function deviceRow({ id, resource, lastLogin, current }, holders) {
-    const hasKeys = holders.length;
+  /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
+  function deviceRow({ id, resource, lastLogin, current }, hasKeys) {
     const detail = (current ? t`This device` : t`Last login: ${dayLabel(lastLogin)}`) + (hasKeys ? t` · has keys` : "");
     const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
     titles.append(element("span", {}, detail));
-    const remove = update(() => (hasKeys ? removeWithKeys(id, holders) : client.removeDevice(id)));
-    return element(
-      "li",
-      {},
-      titles,
-      current ? "" : button(t`Remove`, remove, { ariaLabel: t`Remove ${resource || id}` }),
-    );
+    const run = update(() => remove(id));
+    return element("li", {}, titles, current ? "" : button(t`Remove`, run, { ariaLabel: t`Remove ${resource || id}` }));
   }
 
   /** @param {EncryptionStatus} status */
@@ -134,16 +131,16 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     byId("evictable").hidden = status !== "ready" || Boolean(isPersistent);
     if (chat.isAddress) await showHosts();
     const withKeys = status === "ready" ? await client.encryption.devices() : [];
-    const other = await address?.otherKeys(chat);
+    const other = address?.otherThan(chat);
+    const ofOther = other && (await other.keys.refresh()) === "ready" ? await other.client.encryption.devices() : [];
     // A device keeps its keys when the server's list drops it.
     const unlisted = withKeys.filter(({ id }) => !devices.some((device) => device.id === id));
     const all = [
       ...devices,
       ...unlisted.map((device) => ({ ...device, resource: device.name, lastLogin: device.addedMs })),
     ];
-    /** @param {string} id */
-    const holdersOf = (id) => [...(withKeys.some((one) => one.id === id) ? [chat] : []), ...(other?.[id] ?? [])];
-    render(list, [all, withKeys, Object.keys(other ?? {})], () => all.map((one) => deviceRow(one, holdersOf(one.id))));
+    const holders = [...withKeys, ...ofOther].map(({ id }) => id);
+    render(list, [all, holders], () => all.map((one) => deviceRow(one, holders.includes(one.id))));
   }
 
   function drawProfile() {
@@ -224,15 +221,14 @@ export function settingsView(chat, { name, logOut }, address, signal) {
     input("push").checked = hasNotifications(client);
   });
   byId("change-password").addEventListener("click", () => changePassword(client, name));
-  byId("delete-account").addEventListener("click", () => deleteAccount(client, name));
+  byId("delete-account").addEventListener("click", () =>
+    dataForms().then(({ deleteAccount }) => deleteAccount(chat, name), report),
+  );
   byId("export").addEventListener("click", async () => {
     if (byId("export").ariaBusy) return;
     const control = byId("export");
     control.ariaBusy = "true";
-    await exportAccount(client, name, (records) => setText(state, t`Exporting: ${records} records…`)).then(
-      (records) => setText(state, t`Exported ${records} records. The file holds your messages unencrypted.`),
-      report,
-    );
+    await update(async () => (await dataForms()).exportAccount(chat, name, (text) => setText(state, text)))();
     control.ariaBusy = null;
   });
   byId("log-out").addEventListener("click", async () => {

@@ -1,9 +1,8 @@
 // Single sign-on: the redirects to the provider and back. The node speaks the protocol, and issues a device credential.
 
-import { Code } from "@timcluster/client";
 // biome-ignore lint/style/noRestrictedImports: the bundle omits it from the index
 import { beginSignOn, finishSignOn, SignOnError } from "../../typescript/src/sign_on.ts";
-import { panels } from "../on_demand.js";
+import { loaded, panels } from "../on_demand.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { findProvider, socketUrl, tenant } from "../shared/server.js";
@@ -34,9 +33,6 @@ import { explained } from "./sign_on_errors.js";
 
 /** A login that ends sooner than this is not renewed, which rules out a loop of redirects. */
 const RENEWAL_AGE_MIN_MS = 60_000;
-const CHECK_MS = 5000;
-/** The first byte of a request of command 98 in JSON. */
-const JSON_EXTENSION = 0xe2;
 
 /** From the provider's redirect until the login. @type {Attempt["next"] | "name"} */
 let next;
@@ -102,7 +98,7 @@ export async function continueAfterSignOn(chat) {
   next = undefined;
   if (step === "name") await (await panels()).askForDisplayName(chat);
   else if (step === "linked") toast(t`Linked. This login now opens your account.`);
-  else if (step === "delete") (await panels()).deleteAccount(chat.client, chat.me, true);
+  else if (step === "delete") (await loaded(import("./data_forms.js"))).deleteAccount(chat, chat.me, true);
   else if (step) await link(step.link, { credential: currentLogin()?.credential ?? "" }, true);
 }
 
@@ -114,20 +110,6 @@ export const link = (provider, proof, isAutomatic = false) =>
 export function reauthenticate(account, step) {
   const { provider = "" } = savedSignOn(account) ?? {};
   return leaveForProvider({ provider, stays: !session.get(), prompt: "login", account, next: step });
-}
-
-/** A session also ends at a login elsewhere. This check opens none, so it does not end that one. @param {Login} login */
-export async function isRevoked({ credential }) {
-  if (!credential) return false;
-  const auth = { extend: { "tim.credential": credential, "tim.device": deviceId() } };
-  const request = JSON.stringify({ auth, request: { id: 1, op: "conversations", limit: 1 } });
-  const body = new Blob([Uint8Array.of(JSON_EXTENSION), request]);
-  try {
-    const response = await fetch("tim2", { method: "POST", body, signal: AbortSignal.timeout(CHECK_MS) });
-    return JSON.parse((await response.text()).slice(1)).error?.code === Code.Token;
-  } catch {
-    return false;
-  }
 }
 
 /**

@@ -9,15 +9,6 @@ const ENTRY = "key";
 /** Only secure contexts have WebCrypto. */
 export const canEncrypt = Boolean(globalThis.crypto?.subtle);
 
-/** @param {string} name */
-export function deleteDatabase(name) {
-  try {
-    indexedDB.deleteDatabase(name);
-  } catch {
-    // The browser blocks storage.
-  }
-}
-
 export class StoreKey {
   #name;
 

@@ -26,6 +26,18 @@ import { ThreadView } from "../thread/thread_view.js";
 
 /** @import { Chat } from "../chat.js" */
 
+/** @type {import("@timcluster/client").DeviceStore} */
+const keyStore = {
+  async load(account) {
+    const bytes = demoKeys(account).get();
+    return bytes && Uint8Array.from(bytes);
+  },
+  async save(account, state) {
+    demoKeys(account).set(state && [...state]);
+    return true;
+  },
+};
+
 /** Elsewhere, merely opening the page must not register accounts. */
 const LOOPBACK = ["localhost", "127.0.0.1", "[::1]"];
 
@@ -128,7 +140,7 @@ export function demoView(signal) {
         pane.watch(chat);
       };
       const name = names[index] ?? "";
-      const options = { WebSocket: loggedSocket(pane.name), encryption: demoKeys, device: { id: "demo" }, prepare };
+      const options = { WebSocket: loggedSocket(pane.name), encryption: keyStore, device: { id: "demo" }, prepare };
       return connect(name, { name, password }, { ...options, tabs: false });
     });
     await Promise.all(logins);

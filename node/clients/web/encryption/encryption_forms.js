@@ -59,20 +59,13 @@ export async function prepareDevice(chat) {
   if (status === "notSetUp" && !chat.isAddress) return createIdentity(chat, "create");
   const content = [paragraph(t`Enter the recovery key that you saved when you set up encryption.`)];
   return showForm({ title: t`Add this device`, label: t`Add`, content, fields: [RECOVERY_FIELD] }, (value) =>
-    chat.changeKeys(chat.client.encryption[chat.isAddress ? "setUpAddress" : "addDevice"](value("key"), DEVICE_NAME)),
+    addThisDevice(chat, value("key")),
   );
 }
 
-/**
- * @param {Chat} chat
- * @param {string} id
- */
-export function removeKeyDevice(chat, id) {
-  const content = [paragraph(t`The device is logged out and cannot read new encrypted messages.`)];
-  return showForm({ title: t`Remove the device`, label: t`Remove`, content, fields: [RECOVERY_FIELD] }, (value) =>
-    chat.client.encryption.removeDevice(value("key"), id),
-  );
-}
+/** @param {Chat} chat @param {string} recoveryKey */
+export const addThisDevice = (chat, recoveryKey) =>
+  chat.changeKeys(chat.client.encryption[chat.isAddress ? "setUpAddress" : "addDevice"](recoveryKey, DEVICE_NAME));
 
 /**
  * @param {Chat} chat

@@ -1,6 +1,9 @@
-// The page's data in the browser. It never includes a user's password. Keys and the history are in IndexedDB.
+// Every store of the page in the browser. None holds a user's password. A store with a user's data is registered here
+// with what ends it, and `eraseStores` erases it then.
 
-/** @import { Content, Conversation, DeviceStore } from "@timcluster/client" */
+import { indexedDbStore } from "@timcluster/client";
+
+/** @import { Content, Conversation } from "@timcluster/client" */
 
 /**
  * @template T
@@ -32,6 +35,63 @@ function slot(area, key) {
 
 /** @template T @typedef {ReturnType<typeof slot<T>>} Slot */
 
+/** @param {string} name */
+export function deleteDatabase(name) {
+  try {
+    indexedDB.deleteDatabase(name);
+  } catch {
+    // The browser blocks storage.
+  }
+}
+
+export async function databaseNames() {
+  try {
+    return (await indexedDB.databases()).map(({ name = "" }) => name);
+  } catch {
+    return [];
+  }
+}
+
+/** The removal of an account also ends whatever a logout does. @typedef {"logout" | "removal"} Ending */
+/** A user's session names and account IDs, each with that of their address. @typedef {{names: string[], accounts: string[]}} Owner */
+
+/** @type {{until: Ending, by: keyof Owner, erase: (id: string) => unknown}[]} */
+const stores = [];
+
+/**
+ * Registers a slot for each name or account.
+ * @param {Ending} until @param {keyof Owner} by @param {string} prefix
+ * @returns {(id: string, area?: "localStorage" | "sessionStorage") => Slot<any>}
+ */
+function slots(until, by, prefix) {
+  const areas = /** @type {const} */ (["localStorage", "sessionStorage"]);
+  stores.push({ until, by, erase: (id) => areas.map((area) => slot(area, prefix + id).set(undefined)) });
+  return (id, area = "localStorage") => slot(area, prefix + id);
+}
+
+/** Registers a database for each name, until the logout. @param {string} prefix @returns {(name: string) => string} */
+function databases(prefix) {
+  stores.push({ until: "logout", by: "names", erase: (name) => deleteDatabase(prefix + name) });
+  return (name) => prefix + name;
+}
+
+/** Registers a slot that holds one name or account, until its removal. @param {keyof Owner} by @param {string} key @returns {Slot<string>} */
+function naming(by, key) {
+  const named = slot("localStorage", key);
+  stores.push({ until: "removal", by, erase: (id) => named.get() === id && named.set(undefined) });
+  return named;
+}
+
+/** Stops the latest session of each name from storing its data again. @type {Map<string, () => void>} */
+export const writers = new Map();
+stores.push({ until: "logout", by: "names", erase: (name) => writers.get(name)?.() });
+
+/** It leaves other users' data, and the browser's preferences. A store that fails stops no other. @param {Owner} owner @param {Ending} ending */
+export async function eraseStores(owner, ending) {
+  const ended = stores.filter(({ until }) => ending === "removal" || until === ending);
+  await Promise.allSettled(ended.flatMap(({ by, erase }) => owner[by].map(async (id) => erase(id))));
+}
+
 /**
  * @typedef {object} Login
  * @property {string} name The login name, or after a sign-on the account's ID.
@@ -42,8 +102,7 @@ function slot(area, key) {
  * @property {{tenant: string | null}} [grant] The provider's tokens, which version 0.5.0 stored.
  */
 
-/** @type {Slot<string>} */
-export const lastName = slot("localStorage", "tim.name");
+export const lastName = naming("names", "tim.name");
 /** @type {Slot<string>} */
 export const theme = slot("localStorage", "tim.theme");
 /** @type {Slot<string>} */
@@ -60,23 +119,34 @@ export const asksProvider = slot("localStorage", "tim.ask");
 export const savedAbout = slot("localStorage", "tim.about");
 /** The demo's temporary accounts. @type {Slot<{names: string[], password: string}>} */
 export const demoAccounts = slot("sessionStorage", "tim.pair");
-/** The account that this browser gets push notifications for. @type {Slot<string>} */
-export const pushAccount = slot("localStorage", "tim.push");
-/** The account for which the open page shows notifications. @type {Slot<string>} */
-export const notifiedAccount = slot("localStorage", "tim.notify");
-/** The account that has declined notifications in this browser, or turned them off. @type {Slot<string>} */
-export const declinedAccount = slot("localStorage", "tim.declined");
+/** The account that this browser gets push notifications for. */
+export const pushAccount = naming("accounts", "tim.push");
+/** The account for which the open page shows notifications. */
+export const notifiedAccount = naming("accounts", "tim.notify");
+/** The account that has declined notifications in this browser, or turned them off. */
+export const declinedAccount = naming("accounts", "tim.declined");
 /** @type {Slot<boolean>} */
 export const playsSound = slot("localStorage", "tim.sound");
 /** @type {Slot<{microphone?: string, camera?: string, speaker?: string}>} */
 export const callDevices = slot("localStorage", "tim.callDevices");
-/** The call that a reload would interrupt. @param {string} account @returns {Slot<string>} */
-export const savedCall = (account) => slot("localStorage", `tim.call.${account}`);
+/** The call that a reload would interrupt. @type {(account: string) => Slot<string>} */
+export const savedCall = slots("logout", "accounts", "tim.call.");
 
-/** Drafts and the outbox. @type {(area: "localStorage" | "sessionStorage", name: string) => Slot<string>} */
-export const plainDrafts = (area, name) => slot(area, `tim.drafts.${name}`);
-/** The page of 0.6.0 would overwrite them under the other name. @param {string} name @returns {Slot<string>} */
-export const encryptedDrafts = (name) => slot("localStorage", `tim.encrypted.${name}`);
+/** Drafts and the outbox. @type {(name: string, area: "localStorage" | "sessionStorage") => Slot<string>} */
+export const plainDrafts = slots("logout", "names", "tim.drafts.");
+/** The page of 0.6.0 would overwrite them under the other name. @type {(name: string) => Slot<string>} */
+export const encryptedDrafts = slots("logout", "names", "tim.encrypted.");
+export const draftsKeyDatabase = databases("tim.key.");
+export const plainHistory = databases("tim.history.");
+/** The page of 0.6.0 takes it for another login's and deletes it, so a rollback leaves no outdated copy. */
+export const encryptedHistory = databases("tim.history.v2:");
+
+/** The device's keys with its private contacts' messages, and an address's outbox. @param {(isNew: boolean) => void} [onEvictable] */
+export const deviceStore = (onEvictable) => indexedDbStore("tim.encryption", onEvictable);
+stores.push({ until: "removal", by: "accounts", erase: (account) => deviceStore().erase(account) });
+
+/** The service worker's copy of the login. It ends with the push subscription. */
+export const pushCache = { open: () => caches.open("tim.push"), delete: () => caches.delete("tim.push") };
 
 export const currentLogin = () => session.get() ?? lastingLogin.get();
 
@@ -100,34 +170,24 @@ export function dropProviderTokens() {
   ])) {
     const { name: subject = "", grant } = login.get() ?? {};
     if (!grant) continue;
-    const saved = plainDrafts(area, subject).get();
+    const saved = plainDrafts(subject, area).get();
     // The app layer's record of the device comes first, and has the account.
     const name = saved?.match(/\\"account\\":\\"([^\\]+)/)?.[1] ?? subject;
     // The login shrinks first, which makes room in a full storage.
     login.set({ name, tenant: grant.tenant ?? "", signOn: { provider: "default", at: 0 } });
-    plainDrafts(area, subject).set(undefined);
-    plainDrafts(area, name).set(saved);
+    plainDrafts(subject, area).set(undefined);
+    plainDrafts(name, area).set(saved);
   }
 }
 
-/** The demo's encryption keys, which end with the tab like its accounts. @type {DeviceStore} */
-export const demoKeys = {
-  async load(account) {
-    const bytes = /** @type {Slot<number[]>} */ (slot("sessionStorage", `tim.keys.${account}`)).get();
-    return bytes && Uint8Array.from(bytes);
-  },
-  async save(account, state) {
-    slot("sessionStorage", `tim.keys.${account}`).set(state && [...state]);
-    return true;
-  },
-};
+/** The demo's encryption keys, which end with the tab like its accounts. @type {(account: string) => Slot<number[]>} */
+export const demoKeys = (account) => slot("sessionStorage", `tim.keys.${account}`);
 
 /**
  * Open join requests, which the server delivers only once.
- * @param {string} account
- * @returns {Slot<[room: string, account: string, text: string][]>}
+ * @type {(account: string) => Slot<[room: string, account: string, text: string][]>}
  */
-export const joinRequests = (account) => slot("localStorage", `tim.applicants.${account}`);
+export const joinRequests = slots("removal", "accounts", "tim.applicants.");
 
 /**
  * @typedef {object} Work
@@ -138,12 +198,14 @@ export const joinRequests = (account) => slot("localStorage", `tim.applicants.${
 
 export const staysLoggedIn = () => !session.get() && Boolean(lastingLogin.get());
 
+const work = slots("logout", "accounts", "tim.work.");
+
 /**
  * It lasts as long as the login.
  * @param {string} account
  * @returns {Slot<Work>}
  */
-export const savedWork = (account) => slot(staysLoggedIn() ? "localStorage" : "sessionStorage", `tim.work.${account}`);
+export const savedWork = (account) => work(account, staysLoggedIn() ? "localStorage" : "sessionStorage");
 
 /** @param {number} length */
 export function randomText(length) {

@@ -59,7 +59,13 @@ export default {
   "Name or address": "名称或地址",
   "Choose one of the results.": "请从搜索结果中选择一项。",
   "Anyone can find and join it": "任何人都可以找到并加入",
+  "Private chats are missing, because they need your recovery key.": "私密聊天需要恢复密钥，因此未导出。",
+  "Private chats that may lack messages: {0}.": "有 {0} 个私密聊天的消息可能不完整。",
+  "Private contacts keep your messages, and so does anyone who has saved a copy.":
+    "私密联系人以及保存过副本的人仍会保留你的消息。",
   Profile: "个人资料",
+  "This browser needs your recovery key to export encrypted messages and private chats. Leave the field empty to export without them.":
+    "此浏览器需要你的恢复密钥才能导出加密消息和私密聊天。留空则不导出这些内容。",
   "This is not the recovery key of your address.": "这不是你的地址的恢复密钥。",
   "This server does not host your address.": "此服务器没有托管你的地址。",
   "Use a recovery key": "使用恢复密钥",
@@ -182,13 +188,17 @@ export default {
   "Encrypt this chat end to end": "端到端加密此聊天",
   Encrypted: "已加密",
   "Encrypted message": "加密消息",
+  "Encrypted messages that this browser cannot read are missing: {0}.": "缺少 {0} 条此浏览器无法读取的加密消息。",
   "End-to-end encrypted": "端到端加密",
   "End-to-end encryption": "端到端加密",
   "Enter recovery key": "输入恢复密钥",
   "Enter the recovery key that you saved when you set up encryption.": "请输入设置加密时保存的恢复密钥。",
+  "Enter your recovery key in the settings first. Otherwise private contacts do not learn that you are gone.":
+    "请先在设置中输入恢复密钥，否则私密联系人不会知道你已离开。",
   "Example clients": "示例客户端",
+  Export: "导出",
   "Export my data": "导出我的数据",
-  "Exported {0} records. The file holds your messages unencrypted.": "已导出 {0} 条记录。文件中的消息未加密。",
+  "Exported {0} records. The file is not encrypted.": "已导出 {0} 条记录。文件未加密。",
   "Exporting: {0} records…": "正在导出：{0} 条记录…",
   Failed: "发送失败",
   "Fingerprint changed": "指纹已改变",
@@ -450,6 +460,8 @@ export default {
   "Your network chats continue at your standby server.": "你的网络聊天正通过备用服务器继续。",
   "Your recovery key cannot log in. Log in to your account on your own server, or ask its administrator.":
     "无法用恢复密钥登录。请在你自己的服务器上登录账号，或联系其管理员。",
+  "Your recovery key replaces the keys that it has, and adds this browser.":
+    "恢复密钥将更换该设备持有的密钥，并添加此浏览器。",
   "Your standby server waits for your own server to confirm your access. Nothing is lost. If your server is gone for good, join the network on another one with your recovery key.":
     "备用服务器正在等待你的服务器确认你的访问权限。没有任何数据丢失。如果你的服务器已永久停用，请在另一台服务器上用恢复密钥加入网络。",
   "single sign-on": "单点登录",
@@ -633,6 +645,8 @@ export default {
   "Your network chats are disconnected. This server may no longer host your address.":
     "网络聊天已断开，此服务器可能不再托管你的地址。",
   "Your other host keeps your address, contacts and history.": "另一台托管服务器会保留你的地址、联系人和聊天记录。",
+  "Without the recovery key, the device keeps the keys of your address. If it logs in again, it can read new messages.":
+    "没有恢复密钥，该设备会保留你的地址的密钥。如果它再次登录，就能读取新消息。",
   "Your other sessions end.": "你在其他设备上的登录将失效。",
   "Your request to join a room was declined.": "你的入群申请被拒绝。",
   "Your session has expired. Log in again.": "登录已过期，请重新登录。",

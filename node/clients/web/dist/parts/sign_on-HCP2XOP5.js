@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-GQGUCVTD.js";import"./chunk-L2VTYJPQ.js";import"./chunk-EOKSLM6O.js";export{c as continueAfterSignOn,f as isRevoked,a as leaveForProvider,d as link,e as reauthenticate,g as renewSilently,b as returnFromProvider};
