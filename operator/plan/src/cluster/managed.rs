@@ -109,7 +109,7 @@ pub(super) fn plan(observed: &Observed, intent: &Intent) -> Outcome {
         if facts.unready(database).is_some() {
             outcome.waits.push(Wait::long(
                 format!("database {} is not ready", database.name),
-                "repair its object, or correct spec.managedDatabases",
+                "check its pods, correct spec.managedDatabases or its class, and then delete any pod that still fails to start",
             ));
         }
         let found = facts.found(database);
@@ -266,7 +266,19 @@ impl<'a> Facts<'a> {
         if is_new || managed::is_unused(database) {
             return None;
         }
-        let report = Report::new(&DATABASE_NOT_READY, self.unready_reason(database)?);
+        let mut reason = self.unready_reason(database)?;
+        if let Some(time) = self.found(database)?.updated {
+            let source = match &self.spec.class {
+                Some(class) => format!("class {class}"),
+                None => "its template".to_owned(),
+            };
+            let time = time.strftime("%F %R UTC");
+            reason = format!(
+                "{reason} (last updated from {source} at {time}; after a correction, delete any of its pods \
+                 that still fails to start)"
+            );
+        }
+        let report = Report::new(&DATABASE_NOT_READY, reason);
         Some(Problem::noted(Area::Databases, report))
     }
 

@@ -34,7 +34,12 @@ fn update_stops_at_an_unready_database_and_the_correction_reaches_it_first() {
         site.run(3);
     }
     assert_eq!(site.changes("Update"), ["db-1"]);
-    let cause = "TIM-K225 Server chat-db-1 has Ready=False: a standby is down";
+    let updated = site.objects["db-1"].found.updated.unwrap();
+    let cause = format!(
+        "TIM-K225 Server chat-db-1 has Ready=False: a standby is down (last updated from its template at {}; \
+         after a correction, delete any of its pods that still fails to start)",
+        updated.strftime("%F %R UTC")
+    );
     assert_eq!(site.message("db-1"), cause);
     assert_eq!(site.status().databases[0].ready, Some(false));
     assert_eq!(site.message("db-2"), "its update waits for db-1 to be ready");
