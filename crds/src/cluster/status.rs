@@ -142,7 +142,7 @@ pub enum ClusterPhase {
     Running,
     /// Some nodes are not ready.
     Degraded,
-    /// No node is ready, or no database admits clients after a rewind.
+    /// No node is ready, or no database serves clients.
     Unavailable,
     /// `replicas` is 0.
     Stopped,

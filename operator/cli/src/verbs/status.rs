@@ -86,10 +86,14 @@ impl View<'_> {
     /// The rest of the status is useful without it, so a failure is only reported.
     async fn add_advice(&self, status: &mut StatusDocument) {
         if let Err(failure) = self.advice.complete(status).await {
-            let remedy = format!(
-                "get access to pods/portforward and the Secret {}-administrator, or read it in the console",
-                self.cluster
-            );
+            let remedy = if failure.code() == tim_catalogue::node::STARTING.code {
+                "repeat the command once a node is ready".to_owned()
+            } else {
+                format!(
+                    "get access to pods/portforward and the Secret {}-administrator, or read it in the console",
+                    self.cluster
+                )
+            };
             self.terminal.message(format!(
                 "The security advice is not shown: {}",
                 failure.remedy(remedy)

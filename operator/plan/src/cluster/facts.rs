@@ -7,6 +7,7 @@ use tim_catalogue::storage::WITHDRAWALS_INCOMPLETE;
 use tim_crds::cluster::DrainStatus;
 
 use crate::{
+    databases::DatabaseCause,
     intent::Intent,
     names,
     observed::{Node, NodePhase, NodeReport, Observed, ReportedState, SILENCE, Termination},
@@ -83,6 +84,20 @@ pub(super) fn awaits_replay_everywhere(observed: &Observed) -> bool {
         databases.any(|database| database.name == name && database.epoch == latest.epoch)
     };
     best_map_report(observed).is_some_and(|map| map.ranges.iter().all(|range| is_rewound(&range.database)))
+}
+
+/// Returns a node's reason, if no serving node reaches the database of any range.
+pub(super) fn total_database_outage(observed: &Observed) -> Option<&DatabaseCause> {
+    let ranges = &best_map_report(observed)?.ranges;
+    let serving = observed.nodes.iter().filter(|node| is_healthy(node));
+    let mut reason = None;
+    for report in serving.filter_map(|node| node.report.as_ref()) {
+        for range in ranges {
+            let mut causes = report.database_causes.iter();
+            reason = Some(causes.find(|cause| cause.database == range.database)?);
+        }
+    }
+    reason
 }
 
 /// Returns whether the node is draining or drained.

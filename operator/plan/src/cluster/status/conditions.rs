@@ -104,6 +104,9 @@ fn available(picture: &StatusInputs<'_>) -> ConditionUpdate {
             ),
         };
         ConditionUpdate::because("Available", "False", &report)
+    } else if let Some(outage) = facts::total_database_outage(picture.observed) {
+        let cause = tim_catalogue::find(&outage.code).unwrap_or(&storage::UNREACHABLE);
+        ConditionUpdate::because("Available", "False", &Report::new(cause, &outage.details))
     } else if picture.healthy > 0 {
         let message = if nodes.any(|node| facts::replay_obstacle(node).is_some()) {
             "nodes are serving, but the rewound databases admit no client; see the Stalled condition"

@@ -59,6 +59,10 @@ pub(super) fn of(picture: &StatusInputs<'_>) -> (ClusterPhase, String) {
             ClusterPhase::Unavailable,
             summary.unwrap_or_else(|| "clients wait for the withdrawal log".into()),
         ),
+        _ if facts::total_database_outage(picture.observed).is_some() => (
+            ClusterPhase::Unavailable,
+            summary.unwrap_or_else(|| "no node reaches a database".into()),
+        ),
         some => (
             ClusterPhase::Degraded,
             summary.unwrap_or_else(|| format!("{some} of {wanted} nodes ready")),

@@ -51,3 +51,23 @@ fn failing_requests_degrade_the_cluster_and_delay_no_update_or_scaling() {
         assert!(model.is_settled());
     }
 }
+
+#[test]
+fn cluster_is_unavailable_while_no_node_reaches_any_database() {
+    let mut observed = crate::model::running();
+    for database in ["d0", "d1"] {
+        for index in 0..observed.nodes.len() {
+            assert!(planned_condition(&observed, "Available").starts_with("True"));
+            let report = observed.nodes[index].report.as_mut().unwrap();
+            report.database_causes.push(tim_plan::databases::DatabaseCause {
+                database: database.into(),
+                code: "TIM-S103".into(),
+                details: "connection refused".into(),
+            });
+        }
+    }
+    assert_eq!(
+        planned_condition(&observed, "Available"),
+        "False TIM-S103 connection refused"
+    );
+}
