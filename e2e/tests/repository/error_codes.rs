@@ -59,7 +59,7 @@ const MARKS: [&str; 16] = [
 const BAD_WHEN_TRUE: [&str; 4] = ["\"Degraded\"", "\"Failed\"", "\"Stalled\"", "\"Waiting\""];
 
 /// Matches of [`MARKS`] that need no code, as (file, part of the expression, reason).
-const NEED_NONE: [(&str, &str, &str); 53] = [
+const NEED_NONE: [(&str, &str, &str); 54] = [
     (
         "node/service/src/accounts/sign_on/failure.rs",
         "StatusCode::",

@@ -68,7 +68,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
-        let service = started(state)?;
+        let service = service_for(state, parts.uri.path())?;
         let from = address(parts)?;
         let refused = |who: Option<&str>, problem: &Problem| {
             Observed::refused(Interface::Api, &service, (who, from), problem.name());
@@ -141,6 +141,24 @@ pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
         return Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, cause, observed));
     }
     Ok(service)
+}
+
+/// As [`started`], but a refill needs no account ID format. Only a database records that, and all of them may
+/// be lost.
+fn service_for(state: &AdminState, path: &str) -> Result<Arc<Service>, Problem> {
+    if path == "/cluster/refill"
+        && let Some(service) = state.service.get()
+        && !service.runtime.ids.is_known()
+        && service
+            .runtime
+            .members
+            .borrow()
+            .view()
+            .contains(&service.runtime.name)
+    {
+        return Ok(Arc::clone(service));
+    }
+    started(state)
 }
 
 /// Returns the client address of a request.
