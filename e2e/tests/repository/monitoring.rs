@@ -125,7 +125,11 @@ fn message_alert_counts_every_server_error() {
         "node_starting",
         "sign_on_provider_fails",
     ];
-    let of_jobs = ["commit_loss_not_accepted", "space_left_to_chat"];
+    let of_jobs = [
+        "commit_loss_not_accepted",
+        "import_awaits_capacity",
+        "space_left_to_chat",
+    ];
     let not_faults = [
         "access_being_withdrawn",
         "address_moving",

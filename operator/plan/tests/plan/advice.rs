@@ -19,8 +19,9 @@ use std::{
 const STEPS_MAX: usize = 200;
 
 /// The planner only recognises these in the nodes' reports, or names them as the detail of another problem.
-const RELAYED: [&str; 8] = [
-    "TIM-S159", "TIM-R104", "TIM-R111", "TIM-R118", "TIM-R125", "TIM-R126", "TIM-R127", "TIM-R128",
+const RELAYED: [&str; 9] = [
+    "TIM-S103", "TIM-S159", "TIM-R104", "TIM-R111", "TIM-R118", "TIM-R125", "TIM-R126", "TIM-R127",
+    "TIM-R128",
 ];
 /// These need a model of their own. The named test follows their advice.
 const FOLLOWED_ELSEWHERE: [(&str, &str); 11] = [
