@@ -18,7 +18,7 @@ async fn full_a_killed_canary_stops_an_update_and_nodes_are_replaced() -> anyhow
         let server = cluster.service().await?;
         let mut chat = Chat::start(&Plan::named("replace"), |_| server.clone()).await?;
         chat.until_all_chat(5).await?;
-        fail_a_canary(sandbox, &cluster).await?;
+        Box::pin(fail_a_canary(sandbox, &cluster)).await?;
         chat.until_all_chat(5).await?;
         change_the_class(sandbox, &cluster).await?;
         chat.until_all_chat(5).await?;
