@@ -18,6 +18,7 @@ pub mod command_line;
 pub mod configuration;
 pub mod kubernetes;
 pub mod kubernetes_backup;
+pub mod kubernetes_classes;
 pub mod kubernetes_databases;
 pub mod kubernetes_exposure;
 pub mod kubernetes_host;
@@ -52,6 +53,7 @@ pub fn all() -> impl Iterator<Item = &'static Cause> {
         kubernetes_restore::ALL,
         kubernetes_keys::ALL,
         kubernetes_host::ALL,
+        kubernetes_classes::ALL,
         kubernetes_readiness::ALL,
         command_line::ALL,
         administration::ALL,

@@ -1,7 +1,7 @@
 //! `managedDatabases.caSecret`: makes the nodes verify a database whose controller publishes its CA apart
 //! from its DSN.
 
-use tim_catalogue::{Report, kubernetes_databases::DATABASE_CA_MISSING};
+use tim_catalogue::{Report, kubernetes_classes::DATABASE_CA_MISSING};
 use tim_crds::{
     TimCluster,
     cluster::{ManagedDatabaseStatus, SecretKey},

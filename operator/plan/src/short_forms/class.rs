@@ -1,7 +1,7 @@
 //! `managedDatabases.class` and `size`: a template of the chart, filled in for one cluster.
 
 use serde_json::Value;
-use tim_catalogue::{Report, kubernetes_databases::CLASS_UNUSABLE};
+use tim_catalogue::{Report, kubernetes_classes::CLASS_UNUSABLE};
 use tim_crds::{
     TimCluster,
     cluster::{DatabaseTemplate, ManagedDatabases, ObjectKind, S3},
