@@ -208,7 +208,11 @@ async fn moved_file_is_closed_until_it_is_put_back() {
     cluster.until_text(0, "/status", "TIM-S255").await;
     assert!(!original.exists());
     std::fs::rename(&moved, &original).unwrap();
-    let is_open = |status: &Value| status["databases"][0]["cause"].is_null();
+    // The cause ends with the connection, and the engine is known only once the database is in use again.
+    let is_open = |status: &Value| {
+        let database = &status["databases"][0];
+        database["cause"].is_null() && database["kind"] != ""
+    };
     cluster.until_status(0, "the reopening", is_open).await;
     assert_eq!(send(&cluster, 0, &bob, "new").await, ["new", "kept"]);
 }
