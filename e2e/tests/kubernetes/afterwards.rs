@@ -109,7 +109,12 @@ async fn every_name_in_telemetry_is_in_the_reference() -> anyhow::Result<()> {
     let attributes: BTreeSet<&str> = ATTRIBUTES.iter().map(|attribute| attribute.name).collect();
     let mut unknown = BTreeSet::new();
     for span in &signals.spans {
-        if !spans.contains(span.name.as_str()) && !span.name.starts_with("tim.repartition ") {
+        let documented = match span.name.split_once(' ') {
+            Some(("tim.repartition", _)) => "tim.repartition STEP",
+            Some(("tim.wait", _)) => "tim.wait CAUSE",
+            _ => span.name.as_str(),
+        };
+        if !spans.contains(documented) {
             unknown.insert(format!("span {}", span.name));
         }
         unknown.extend(
