@@ -294,6 +294,7 @@ test.describe("with push", () => {
     await bob.page.getByRole("switch", { name: "Notifications" }).click();
     await expect.poll(() => bob.page.evaluate(() => localStorage["tim.push"])).toBeDefined();
     await bob.page.goto(`${cluster.url}chat/icon.svg`);
+    await alice.shows("#peer-state", "offline");
     const workers = context.serviceWorkers();
     for (const worker of workers) await worker.evaluate(recordNotifications);
     const titles = () =>

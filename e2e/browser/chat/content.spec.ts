@@ -71,6 +71,9 @@ test("a room is made from contacts, and has Markdown, mentions and emoji", async
   await pick(alice, "Cancel");
   await press(alice, "Close details");
 
+  // Only the members that the page knows are mentioned.
+  await alice.at("textarea").fill("@");
+  for (const name of ["maya", "noor"]) await alice.shows("#suggestions li", name);
   const received = record(maya, "message");
   await say(alice, "＠Maya hi");
   await expect.poll(() => received).toMatchObject([{ mentions: [maya.account] }]);

@@ -77,6 +77,7 @@ test("replies, edits, reactions, receipts and preferences are live and survive a
   await actOn(bob, "lunch", "👍");
   await actOn(bob, "lunch", "Reply");
   await say(bob, "gladly");
+  await receives(alice, "gladly");
   await actOn(alice, "lunch", "Edit");
   await say(alice, "lunch at two?");
   await alice.shows(".mine .text", "lunch at two?");

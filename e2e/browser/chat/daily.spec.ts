@@ -49,6 +49,9 @@ async function invite(owner: Client, tab: Tab, topic: string): Promise<{ room: s
 }
 
 const newest = async (client: Client, room: string) => (await client.historyPage({ room }, { limit: 1 })).messages[0];
+/** The page lowers its count before the server has the position. */
+const hasRead = (client: Client, room: string, account: string, mid: number) =>
+  expect.poll(async () => (await client.receipts({ room })).get(account) ?? 0).toBeGreaterThanOrEqual(mid);
 const unread = async (tab: Tab) => Number.parseInt((await tab.at(".badge").textContent()) ?? "", 10);
 
 test("a room opens at its first unread message, and search, quotes and pins reach older ones", async ({
@@ -65,6 +68,7 @@ test("a room opens at its first unread message, and search, quotes and pins reac
   await choose(alice, "the team");
   await expect(message(alice, "message 1.").locator(".divider")).toBeInViewport();
   await expect.poll(() => unread(alice)).toBeLessThan(81);
+  await hasRead(bob, room, me, sent[0].mid);
   const readMid = (await bob.receipts({ room })).get(me);
   const lastRead = sent.findIndex(({ mid }) => mid === readMid);
   await expect(message(alice, `message ${lastRead + 1}.`).locator(".bubble")).toBeInViewport({ ratio: 1 });
@@ -175,6 +179,7 @@ test("a file is previewed first, a photo loses its location, and text is pasted 
   await expect(alice.at(".previews img")).toHaveJSProperty("naturalWidth", 48);
   await submit(alice, "where I live");
   await expect(message(alice, "where I live").locator("img")).toHaveJSProperty("naturalWidth", 48);
+  await alice.shows("[data-state=sent] .text", "where I live");
   const { messages } = await bob.historyPage({ room });
   expect(messages).toMatchObject([{ text: "where I live", attachment: { mediaType: "image/jpeg" } }]);
   expect(Buffer.from(await bob.download({ room }, messages[0].mid)).includes("Exif")).toBe(false);
@@ -283,6 +288,10 @@ test("an owner invites, shares and revokes a link, removes a reaction and announ
   await say(alice, "welcome");
   await receives(carol, "welcome");
   await bob.react({ room }, (await newest(bob, room)).mid, "buy my coins");
+  // A leave is shown only for a member that the page knows.
+  await carol.at("textarea").fill("@");
+  await carol.shows("#suggestions li", "bob");
+  await carol.at("textarea").clear();
   await bob.leaveRoom(room);
   await carol.shows(".membership", "bob left");
   for (const tab of [alice, carol]) await tab.shows(".reactions", "buy my coins");
@@ -345,6 +354,7 @@ test("without Web Push, a hidden page notifies of messages that are not muted", 
   await pick(alice, "Close");
   await bob.addFriend(me);
   await press(alice, "Accept bob");
+  await alice.shows("#conversations .name", "bob");
   await choose(alice, "the team");
   await bob.send({ room }, "while she looks");
   await receives(alice, "while she looks");
@@ -371,6 +381,7 @@ test("over 100 unread messages, and those that arrive in a hidden tab, stay unre
   const [[alice], bob] = await Promise.all([users(open, ["alice"]), peer(logIn, "bob")]);
   const { room, me } = await invite(bob, alice, "the team");
   await Promise.all(numbered(130).map((text) => bob.send({ room }, text)));
+  await alice.shows("#conversations .preview", "message 130.");
   await alice.shows(".badge", "99+");
   await choose(alice, "the team");
   await expect(message(alice, "message 1.").locator(".divider")).toBeInViewport();
@@ -386,6 +397,7 @@ test("over 100 unread messages, and those that arrive in a hidden tab, stay unre
   await setHidden(alice, false);
   await expect(message(alice, "later message 1.").locator(".divider")).toBeInViewport();
   await expect.poll(() => unread(alice)).toBeLessThan(40);
+  await hasRead(bob, room, me, later[0].mid);
   expect((await bob.receipts({ room })).get(me)).toBeLessThan(later[20].mid);
 });
 

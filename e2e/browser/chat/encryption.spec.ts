@@ -286,6 +286,8 @@ test.describe("between two browsers", () => {
     await openDetails(alice);
     await press(alice, "Add a member");
     await submit(alice, await addressOf(bob));
+    // The room is in Bob's list before Alice has admitted his keys.
+    await expect(alice.at("dialog[open]")).toHaveCount(0);
     await choose(bob, "plans");
     await say(bob, "to the room");
     await hasReceipt(bob, "to the room", /Sent|Read/);

@@ -193,6 +193,8 @@ async function joinAll({ provider, openChat }: Company): Promise<Tab[]> {
   }
   await expect(tabs[0].at(".author")).toHaveText(["Bob Müller", "Carol 王小明"]);
   await look(tabs[0], "general");
+  await tabs[0].at("textarea").fill("@");
+  await tabs[0].shows("#suggestions li", "Bob Müller");
   for (const typed of ["@mul", "@Bob M"]) {
     await tabs[0].enter("textarea", typed);
     await expect(tabs[0].at("textarea")).toHaveValue("@Bob Müller ");

@@ -48,11 +48,13 @@ test("a mention outlasts later messages, on a new device too, and a chat is mark
   await choose(laptop, "Notes to self");
   await Promise.all(numbered(20).map((text) => bob.send({ room }, `early ${text}`)));
   await bob.send({ room }, { text: "@alice, please sign", mentions: [me] });
-  for (const text of numbered(LATER_MESSAGES)) await bob.send({ room }, text);
+  let newest = 0;
+  for (const text of numbered(LATER_MESSAGES)) newest = (await bob.send({ room }, text)).mid;
 
   const phone = await open(LOGIN);
   await logInTab(phone, "alice");
   for (const tab of [laptop, phone]) {
+    await tab.shows("#conversations .preview", `message ${LATER_MESSAGES}.`);
     await tab.shows(".badge", "99+");
     await tab.shows(".at", "@");
     await expect(tab.page).toHaveTitle(/^\(1\)/);
@@ -68,6 +70,7 @@ test("a mention outlasts later messages, on a new device too, and a chat is mark
   await isShown(laptop, "please sign");
   await laptop.at(".newer").click();
   await expect(laptop.at(".badge")).toHaveCount(0);
+  await expect.poll(async () => (await bob.receipts({ room })).get(me)).toBe(newest);
 
   // The phone still has the room open.
   const receipts = await bob.receipts({ room });
@@ -91,6 +94,8 @@ test("an edit mentions a member, and the writer learns what reaches nobody", asy
   await bob.addMember(room, me);
   const old = await bob.send({ room }, "the agenda");
   await Promise.all(numbered(40).map((text) => bob.send({ room }, text)));
+  // A room that is opened before its messages arrive follows them to the end.
+  await alice.shows(".badge", "41");
   await choose(alice, "the team");
   await alice.click(".newer", "new");
   await alice.at("textarea").fill("@");
@@ -100,7 +105,7 @@ test("an edit mentions a member, and the writer learns what reaches nobody", asy
   await actOn(alice, "@here", "Edit");
   await say(alice, "@bob, see this");
   await alice.shows(".mine .mention", "@bob");
-  await expect.poll(() => bob.conversations[0].unseenMentions).toHaveLength(1);
+  await expect.poll(() => bob.conversations[0]?.unseenMentions).toHaveLength(1);
   expect((await bob.mentions()).messages).toMatchObject([{ text: "@bob, see this", addedMentions: [bob.account] }]);
 
   // Reading later messages does not clear a mention that is out of sight.

@@ -120,6 +120,7 @@ test("a link invites a new user, and a member continues a room with a non-friend
   await join(carol, "Carol");
   await pick(carol, "Send request");
   await alice.click("#requests button", "Accept");
+  await alice.shows("#conversations", "Carol");
   await register(bob, "bob");
   await requestFriend(bob, invitation);
   await join(bob, "Bob");

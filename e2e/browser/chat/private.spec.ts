@@ -109,6 +109,8 @@ test("private contacts invite, chat, edit, revoke and block, and their logins ne
   const contact = decodeURIComponent(new URL(alice.page.url()).hash).split("|")[1];
   await confirmInDetails(alice, "Block");
   await expect(alice.at("#conversations .name")).toHaveText(["Notes to self"]);
+  // The chat closes once the block is complete.
+  await alice.hides("#conversation");
   await say(bob, "still there?");
   await bob.shows("#peer-state", "no longer receives your messages");
 

@@ -37,6 +37,7 @@ test("a message to a closed page shows a notification, until the logout", async 
   await expect.poll(() => bob.page.evaluate(() => localStorage["tim.push"])).toBeDefined();
   await pick(bob, "Close");
   await bob.page.goto(`${cluster.url}chat/icon.svg`);
+  await alice.shows("#peer-state", "offline");
 
   await say(alice, "are you there?");
   const data = await cluster.nextPush();
