@@ -20,7 +20,7 @@ use tim_core::placement;
 use tim_node_runtime::change_feed::Changes;
 use tim_node_runtime::{Runtime, clock};
 
-/// Whether a check waits for a busy node's next [cycle](tim_core::cycle). Its result is exact either way.
+/// Whether a check waits for a busy node's next [cycle](tim_core::pacer). Its result is exact either way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pace {
     Now,
@@ -133,7 +133,7 @@ impl AccessControl {
             let (room, changes) = self.open_room(pace, room).await?;
             let room = room.ok_or(Refusal::NotAMember)?;
             self.member(changes, &room, account).await?;
-        } else if pace == Pace::InCycle && self.runtime.databases.request_load.is_busy() {
+        } else if pace == Pace::InCycle && self.runtime.databases.pacer.is_busy() {
             // There is nothing to check, but the request then shares a batch with those in rooms.
             self.changes(pace, chat.conversation(account)).await;
         }

@@ -216,7 +216,7 @@ fn runtime(
     let (engine, inputs) = engine::channel(engine_shards(&config), submitted_bytes_max);
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
     let loaded = Arc::clone(&databases);
-    let is_busy = Arc::new(move || loaded.request_load.is_busy());
+    let is_busy = Arc::new(move || loaded.pacer.is_busy());
     let peers = Peers::new(
         links.clone(),
         engine.clone(),

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tim_node_runtime::request_load::expedited;
+use tim_node_runtime::pacer::expedited;
 use tokio::sync::Semaphore;
 
 /// With this many requests that run one at a time, reading pauses.
@@ -137,7 +137,7 @@ impl Connection {
         share.begin(&self.edge.inbound, frame_bytes);
         let work =
             Box::pin(work.map(|result| -> Continuation { Box::new(|connection| then(connection, result)) }));
-        let is_busy = self.edge.runtime.databases.request_load.is_busy();
+        let is_busy = self.edge.runtime.databases.pacer.is_busy();
         self.background.push(kind, is_busy, work, share);
     }
 

@@ -49,9 +49,9 @@ impl Databases {
         self.map.load().n_databases()
     }
 
-    /// Returns the length of a [cycle](tim_core::cycle), which is zero unless the node is busy.
+    /// Returns the length of a [cycle](tim_core::pacer), which is zero unless the node is busy.
     pub fn cycle(&self) -> Duration {
-        self.request_load.cycle(self.count())
+        self.pacer.cycle(self.count())
     }
 
     /// Returns how long the first batch of a cycle waits for the requests that need another journal or a
@@ -62,6 +62,6 @@ impl Databases {
 
     /// Returns the time for the requests that one statement has answered to reach their next read together.
     pub(super) fn next_gather(&self) -> Duration {
-        Duration::from_millis(self.request_load.is_busy().into())
+        Duration::from_millis(self.pacer.is_busy().into())
     }
 }

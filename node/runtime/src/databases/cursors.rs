@@ -112,7 +112,7 @@ impl Databases {
     /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at
     /// once.
     fn gather(&self, last: bool) -> Duration {
-        if !last && (self.is_busy_with_cursors(crate::clock::now()) || self.request_load.is_busy()) {
+        if !last && (self.is_busy_with_cursors(crate::clock::now()) || self.pacer.is_busy()) {
             (BUSY_GATHER * self.count() as u32).min(BUSY_PERIOD)
         } else {
             GATHER

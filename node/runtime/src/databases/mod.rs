@@ -92,7 +92,7 @@ use crate::batcher::Batcher;
 use crate::coalescing::CoalescingQueue;
 use crate::health::HealthRegistry;
 use crate::health::requests;
-use crate::request_load::RequestLoad;
+use crate::pacer::SharedPacer;
 use arc_swap::ArcSwap;
 use cursors::MoveJob;
 use declared::Declared;
@@ -154,7 +154,7 @@ pub struct Databases {
     pub event_clock: crate::clock::SharedEventClock,
     /// The disk quotas for other clusters.
     pub remote_storage: RemoteStorage,
-    pub request_load: Arc<RequestLoad>,
+    pub pacer: Arc<SharedPacer>,
     pub(crate) index: parking_lot::RwLock<Index>,
     bulk_space: bulk_space::BulkSpace,
     cursor_load: cursor_load::CursorLoad,
@@ -242,7 +242,7 @@ impl Databases {
             owed_to_router: tokio::sync::watch::Sender::new(()),
             event_clock: crate::clock::SharedEventClock::default(),
             remote_storage: RemoteStorage::default(),
-            request_load: Arc::default(),
+            pacer: Arc::default(),
             bulk_space: bulk_space::BulkSpace::default(),
             cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),

@@ -3,7 +3,7 @@
 use super::Runtime;
 use crate::change_feed::Changes;
 use crate::clock;
-use crate::request_load::unless_expedited;
+use crate::pacer::unless_expedited;
 use futures::future::BoxFuture;
 use std::time::Duration;
 use tim_core::id::DatabaseName;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 impl Runtime {
     /// Learns of every commit so far in the databases that hold these IDs. On a busy node it waits for the
-    /// next [cycle](tim_core::cycle).
+    /// next [cycle](tim_core::pacer).
     pub fn changes<'a, 'i>(&'a self, ids: impl IntoIterator<Item = &'i [u8]>) -> BoxFuture<'a, Changes<'a>> {
         self.changes_in(self.databases.holding(&mut ids.into_iter()), true)
     }
@@ -31,10 +31,10 @@ impl Runtime {
             let databases = &self.databases;
             let request = self.databases.cache_version();
             names.retain(|name| !databases.refuses_reads(name));
-            let turn = |name: &DatabaseName| databases.request_load.turn(databases.count(), name);
+            let turn = |name: &DatabaseName| databases.pacer.turn(databases.count(), name);
             let due = if is_paced {
                 let last_turn = names.iter().filter_map(turn).max();
-                last_turn.unwrap_or_else(|| databases.request_load.join(databases.count()))
+                last_turn.unwrap_or_else(|| databases.pacer.join(databases.count()))
             } else {
                 clock::now()
             };

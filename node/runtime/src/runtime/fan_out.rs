@@ -76,7 +76,7 @@ impl Runtime {
                 let sessions = accounts.iter().filter_map(|account| found.get(account));
                 self.relay_outgoing(&sessions.flatten().cloned().collect(), &[], &event);
             }
-            if primary != self.name && self.databases.request_load.is_busy() {
+            if primary != self.name && self.databases.pacer.is_busy() {
                 tokio::time::sleep(LOOKUP_INTERVAL).await;
             }
         }

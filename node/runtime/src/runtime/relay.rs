@@ -87,8 +87,7 @@ impl Runtime {
     pub(super) fn post_relayed(&self, sessions: impl Iterator<Item = SessionId>, relayed: &Arc<Relayed>) {
         let mut sessions = sessions.peekable();
         let hint = sessions.peek().and_then(|_| Hint::of(relayed)).map(Arc::new);
-        let is_deferred =
-            hint.as_ref().is_some_and(|hint| hint.may_wait()) && self.databases.request_load.is_busy();
+        let is_deferred = hint.as_ref().is_some_and(|hint| hint.may_wait()) && self.databases.pacer.is_busy();
         let post = |session| match hint.clone() {
             Some(hint) if is_deferred => self.sessions.post_deferred(session, Input::Hint(hint)),
             Some(hint) => self.sessions.post(session, Input::Hint(hint)),

@@ -98,7 +98,7 @@ pub(super) async fn send_events(events: &Events) {
         for ((room, viewers), receipts) in rooms {
             runtime.send_event(viewers, &outgoing(&in_room(read_event(&receipts), &room)));
         }
-        if runtime.databases.request_load.is_busy() {
+        if runtime.databases.pacer.is_busy() {
             tokio::time::sleep(GATHER_FOR).await;
         } else {
             tokio::task::yield_now().await;

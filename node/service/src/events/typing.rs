@@ -21,7 +21,7 @@ impl Events {
     /// Notifies the other members that the caller is typing. A repeat within 2 s has no effect.
     pub(crate) async fn typing(&self, principal: &Principal, chat: &Chat) -> Result<(), Error> {
         let me = &principal.account;
-        self.runtime.databases.request_load.count(me);
+        self.runtime.databases.pacer.count(me);
         if self.typists.contains_key(&(me.clone(), chat.conversation(me))) {
             return Ok(());
         }

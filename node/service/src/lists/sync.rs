@@ -71,7 +71,7 @@ impl Lists {
         let page = Page::new(account, query.token, query.bytes_max)?;
         self.access.require_administered(principal).await?;
         if !principal.is_administered {
-            self.runtime.databases.request_load.count(account);
+            self.runtime.databases.pacer.count(account);
         }
         let external = self.external(account).await?;
         let point = query

@@ -261,7 +261,7 @@ impl Service {
         self.access.admit_chat(principal, chat).await?;
         let mut pace = Pace::Now;
         if change.read.is_some() && !principal.is_administered {
-            self.runtime.databases.request_load.count(&principal.account);
+            self.runtime.databases.pacer.count(&principal.account);
             pace = Pace::InCycle;
         }
         self.access

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rand::Rng;
-use tim_core::cycle::Cycle;
 use tim_core::dispatch::{Dispatcher, Posts, TICK_MS};
 use tim_core::engine::{self, Effect, Input, Shard};
 use tim_core::id::{ConversationId, DatabaseName, DeviceClass, Generation, SessionId};
 use tim_core::journal::{CacheVersion, Index, Kind, Reader, Update};
+use tim_core::pacer::Pacer;
 use tim_core::placement;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_core::session::{self, Session};
@@ -25,7 +25,7 @@ pub(super) enum Event {
     Engine(Box<Input>),
     Session(SessionId, Box<session::Event>),
     Tick,
-    Cycle,
+    Pacer,
     End,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Node {
     /// Each with the time of its next poll.
     readers: BTreeMap<DatabaseName, (Reader, u64)>,
     index: Index,
-    cycle: Cycle,
+    cycle: Pacer,
     /// The deliveries whose requests wait for the cycle.
     waiting: Vec<(SessionId, ConversationId)>,
 }
@@ -73,7 +73,7 @@ impl Cluster {
                 .map(|name| (name.clone(), (Reader::default(), 0)))
                 .collect(),
             index: Index::new(Arc::clone(&self.map)),
-            cycle: Cycle::default(),
+            cycle: Pacer::default(),
             waiting: Vec::new(),
         }
     }
@@ -116,7 +116,7 @@ impl Cluster {
             Event::Engine(input) => self.engine_input(node, *input),
             Event::Session(session, event) => self.session_event(node, session, *event),
             Event::Tick => self.tick(node),
-            Event::Cycle => self.run_cycle(node),
+            Event::Pacer => self.run_cycle(node),
             Event::End => {}
         }
     }
@@ -300,7 +300,7 @@ impl Cluster {
         held.waiting.push((session, conversation));
         if held.waiting.len() == 1 {
             let start = held.cycle.join(now, held.readers.len());
-            self.later(start.since_ms(now), node, Event::Cycle);
+            self.later(start.since_ms(now), node, Event::Pacer);
         }
     }
 

@@ -1,4 +1,4 @@
-//! The node's [`Cycle`], and the way out of it for a request that others wait for.
+//! The node's [`Pacer`], and the way out of it for a request that others wait for.
 
 use crate::clock;
 use parking_lot::Mutex;
@@ -6,8 +6,8 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
-use tim_core::cycle::Cycle;
 use tim_core::id::{AccountId, DatabaseName};
+use tim_core::pacer::Pacer;
 use tim_core::placement;
 use tim_core::time::Moment;
 
@@ -32,9 +32,9 @@ pub(crate) async fn unless_expedited<F: Future>(wait: F) -> Option<F::Output> {
 
 /// The recent `typing`, `read` and sync requests of this node's clients.
 #[derive(Debug, Default)]
-pub struct RequestLoad(Mutex<Cycle>);
+pub struct SharedPacer(Mutex<Pacer>);
 
-impl RequestLoad {
+impl SharedPacer {
     pub fn count(&self, account: &AccountId) {
         self.0
             .lock()
@@ -45,17 +45,17 @@ impl RequestLoad {
         self.0.lock().is_busy(clock::now())
     }
 
-    /// See [`Cycle::length_ms`].
+    /// See [`Pacer::length_ms`].
     pub(crate) fn cycle(&self, databases: usize) -> Duration {
         Duration::from_millis(self.0.lock().length_ms(clock::now(), databases))
     }
 
-    /// See [`Cycle::join`].
+    /// See [`Pacer::join`].
     pub(crate) fn join(&self, databases: usize) -> Moment {
         self.0.lock().join(clock::now(), databases)
     }
 
-    /// See [`Cycle::turn`].
+    /// See [`Pacer::turn`].
     pub(crate) fn turn(&self, databases: usize, name: &DatabaseName) -> Option<Moment> {
         let hash = placement::hash(name.as_str().as_bytes());
         self.0.lock().turn(clock::now(), databases, hash)

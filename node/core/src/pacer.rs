@@ -23,7 +23,7 @@ const TURNS: u64 = 20;
 
 /// A node's recent requests, and the start of its latest cycle.
 #[derive(Debug, Default)]
-pub struct Cycle {
+pub struct Pacer {
     window: u64,
     /// The hashes of the window's accounts.
     accounts: Vec<u64>,
@@ -31,7 +31,7 @@ pub struct Cycle {
     start: Moment,
 }
 
-impl Cycle {
+impl Pacer {
     /// Counts a request of the account with this hash.
     pub fn count(&mut self, now: Moment, account: u64) {
         if std::mem::replace(&mut self.window, now.0 / WINDOW_MS) != self.window {
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn few_accounts_or_few_requests_never_wait() {
         for (accounts, per_second) in [(BUSY_ACCOUNTS as u64 - 1, 500), (10_000, 3)] {
-            let mut cycle = Cycle::default();
+            let mut cycle = Pacer::default();
             for (now, account) in requests(accounts, per_second) {
                 cycle.count(now, account);
                 assert_eq!(cycle.join(now, 4), now);
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn node_stays_busy_while_its_load_lasts() {
         for (accounts, per_second) in [(256, 40), (1_000, 17)] {
-            let mut cycle = Cycle::default();
+            let mut cycle = Pacer::default();
             for (now, account) in requests(accounts, per_second) {
                 cycle.count(now, account);
                 assert!(now.0 < BUSY_MS || cycle.is_busy(now), "{now:?}");
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn many_databases_take_turns_with_one_batch_per_cycle() {
-        let mut cycle = Cycle::default();
+        let mut cycle = Pacer::default();
         let mut batches = BTreeMap::<Moment, BTreeSet<u64>>::new();
         for (now, account) in requests(256, 900) {
             cycle.count(now, account);
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn batches_per_second_do_not_grow_with_the_databases() {
         for (databases, length_ms) in [(1, 50), (4, 500), (16, 1_000), (64, 1_000)] {
-            let mut cycle = Cycle::default();
+            let mut cycle = Pacer::default();
             let mut starts = BTreeSet::new();
             for (now, account) in requests(256, 400) {
                 cycle.count(now, account);
