@@ -316,6 +316,9 @@ pub mod op {
         OUTBOX = "outbox";
         /// Returns the `messages` that mention the caller, newest first, from one conversation or from all.
         MENTIONS = "mentions";
+        /// Limits this session's `typing` and `read` events of other accounts to direct conversations and
+        /// the `room`, if there is one.
+        WATCH = "watch";
     }
 }
 
