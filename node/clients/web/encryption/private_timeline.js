@@ -26,7 +26,7 @@ export class PrivateTimeline {
   #mids = new Map();
   /** The shown `mid`s follow the first, and end with the second. */
   #range = { after: 0, last: Infinity };
-  /** They stay in memory, because a reload numbers the messages anew. @type {DraftTargets} */
+  /** They stay in memory, because a reload numbers the messages again. @type {DraftTargets} */
   #targets = {};
   /** The texts that the SDK has not accepted yet, by ID. @type {Map<string, Content & {state: "sending" | "stored" | "failed"}>} */
   #attempts = new Map();

@@ -144,7 +144,7 @@ async fn declarations_report_what_changed_and_a_repeat_writes_no_row() {
     let created = api(&it, "PUT", "/rooms/name:order", room.clone(), 201).await;
     assert_eq!(created["result"], "created");
 
-    // Every write encrypts its row anew, so equal bytes mean that none took place.
+    // Every write encrypts its row again, so equal bytes mean that none took place.
     let rows = || {
         let mut rows = BTreeSet::new();
         for database in ["d0", "d1"] {
