@@ -68,7 +68,7 @@ impl<N: Needs> FromRequestParts<AdminState> for Caller<N> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &AdminState) -> Result<Self, Problem> {
-        let service = service_for(state, parts.uri.path())?;
+        let service = service_for(state, parts)?;
         let from = address(parts)?;
         let refused = |who: Option<&str>, problem: &Problem| {
             Observed::refused(Interface::Api, &service, (who, from), problem.name());
@@ -143,10 +143,13 @@ pub(crate) fn started(state: &AdminState) -> Result<Arc<Service>, Problem> {
     Ok(service)
 }
 
-/// As [`started`], but a refill needs no account ID format. Only a database records that, and all of them may
-/// be lost.
-fn service_for(state: &AdminState, path: &str) -> Result<Arc<Service>, Problem> {
-    if path == "/cluster/refill"
+/// Marks a request whose route needs no account ID format.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WithoutIdFormat;
+
+/// As [`started`], but a route that is marked [`WithoutIdFormat`] waits only until the node is a member.
+fn service_for(state: &AdminState, parts: &Parts) -> Result<Arc<Service>, Problem> {
+    if parts.extensions.get::<WithoutIdFormat>().is_some()
         && let Some(service) = state.service.get()
         && !service.runtime.ids.is_known()
         && service

@@ -15,7 +15,7 @@ mod state;
 pub(crate) mod tenant;
 
 pub(super) use actor::{Actor, ActorWithPeer};
-pub(super) use caller::{Admin, Needs, Operate, address, bearer, console_token, started};
+pub(super) use caller::{Admin, Needs, Operate, WithoutIdFormat, address, bearer, console_token, started};
 pub use caller::{Caller, Read};
 pub(super) use concerned::Concerned;
 pub(super) use observed::{Interface, Observed, continue_trace};

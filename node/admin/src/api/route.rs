@@ -3,7 +3,7 @@
 use super::idempotency::Replayed;
 use super::identifiers::ids_in_response;
 use crate::access::names::NamesWanted;
-use crate::access::{Actor, ActorWithPeer, AdminState, Bots, Caller, Needs, Scope, started};
+use crate::access::{Actor, ActorWithPeer, AdminState, Bots, Caller, Needs, Scope, WithoutIdFormat, started};
 use crate::problem::Problem;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
@@ -78,6 +78,13 @@ impl Route {
     /// itself.
     pub(super) fn streaming(mut self) -> Self {
         self.is_streaming = true;
+        self
+    }
+
+    /// Serves it before the node knows the account ID format. Only a database records that, and all of them
+    /// may be lost.
+    pub(super) fn without_id_format(mut self) -> Self {
+        self.handler = self.handler.route_layer(Extension(WithoutIdFormat));
         self
     }
 

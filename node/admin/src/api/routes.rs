@@ -10,7 +10,8 @@ use super::{
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
-/// A row is `handler: role, tenants, bots`. The handler's `utoipa::path` has the method and the path.
+/// A row is `handler: role, tenants, bots`, and optionally a method of [`Route`] that exempts it from a rule.
+/// The handler's `utoipa::path` has the method and the path.
 macro_rules! routes {
     ($($module:ident::$handler:ident: $role:ident, $tenants:ident, $bots:ident $(, $option:ident)?;)*) => {
         #[derive(Debug, utoipa::OpenApi)]
@@ -160,8 +161,8 @@ routes! {
     cluster::traffic:                   Read,    NoTenants, NoBots;
     cluster::rebalance_progress:        Read,    NoTenants, NoBots;
     cluster::rebalance:                 Operate, NoTenants, NoBots;
-    cluster::refill_progress:           Read,    NoTenants, NoBots;
-    cluster::refill:                    Admin,   NoTenants, NoBots;
+    cluster::refill_progress:           Read,    NoTenants, NoBots, without_id_format;
+    cluster::refill:                    Admin,   NoTenants, NoBots, without_id_format;
     rewinds::accounts:                  Read,    NoTenants, NoBots;
     rewinds::acknowledge:               Admin,   NoTenants, NoBots;
     takeover::take_over:                Admin,   NoTenants, NoBots;
