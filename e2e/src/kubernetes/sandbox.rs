@@ -9,6 +9,7 @@ use kube::{Api, Resource};
 use super::TestCluster;
 use super::command::{Output, expect, kubectl, run};
 use super::evidence;
+use super::progress::NO_TIMEOUT;
 use super::test_cluster::RESTRICTED;
 
 /// Separates the documents of a YAML stream.
@@ -154,6 +155,30 @@ impl Sandbox {
         let arguments = ["--namespace", &self.namespace, "apply", "--filename", "-"];
         let yaml = Vec::from_iter(yaml.split(SEPARATOR).map(with_compatible_profile)).join(SEPARATOR);
         expect("kubectl", &arguments, Some(&yaml)).await.map(drop)
+    }
+
+    /// Creates the CRD of a namespaced kind with this OpenAPI schema, and waits until it is served.
+    ///
+    /// # Errors
+    /// The API server refuses.
+    pub async fn define(&self, group: &str, kind: &str, schema: &serde_json::Value) -> anyhow::Result<()> {
+        let plural = format!("{}s", kind.to_lowercase());
+        let name = format!("{plural}.{group}");
+        let definition = serde_json::json!({
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "metadata": {"name": name},
+            "spec": {
+                "group": group,
+                "scope": "Namespaced",
+                "names": {"kind": kind, "plural": plural},
+                "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}}],
+            },
+        });
+        self.apply(&definition.to_string()).await?;
+        self.kubectl(&["wait", "--for=condition=Established", "crd", &name, NO_TIMEOUT])
+            .await
+            .map(drop)
     }
 }
 

@@ -149,8 +149,9 @@ async fn restore(sandbox: &Sandbox, laptop: &Path, manifest: &Value, number: i64
 
 /// Follows the guide up to its wait, and answers as the other controllers would.
 async fn set_up(sandbox: &Sandbox, laptop: &Path, manifest: &Value) -> anyhow::Result<(Cluster, Server)> {
-    define(sandbox, "postgresql.cnpg.io", "Cluster").await?;
-    define(sandbox, "cert-manager.io", "Certificate").await?;
+    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    sandbox.define("postgresql.cnpg.io", "Cluster", &schema).await?;
+    sandbox.define("cert-manager.io", "Certificate", &schema).await?;
     std::fs::write(laptop.join("chat.yaml"), manifest.to_string())?;
     ensure!(
         GUIDE.lines().any(|line| line == PREPARE),
@@ -172,28 +173,6 @@ async fn set_up(sandbox: &Sandbox, laptop: &Path, manifest: &Value) -> anyhow::R
     let cluster = Cluster::of(sandbox, "chat");
     let server = issue_certificate(sandbox, &cluster).await?;
     Ok((cluster, server))
-}
-
-async fn define(sandbox: &Sandbox, group: &str, kind: &str) -> anyhow::Result<()> {
-    let plural = format!("{}s", kind.to_lowercase());
-    let name = format!("{plural}.{group}");
-    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
-    let definition = json!({
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": name},
-        "spec": {
-            "group": group,
-            "scope": "Namespaced",
-            "names": {"kind": kind, "plural": plural},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
-        },
-    });
-    sandbox.apply(&definition.to_string()).await?;
-    sandbox
-        .kubectl(&["wait", "--for=condition=Established", "crd", &name, NO_TIMEOUT])
-        .await
-        .map(drop)
 }
 
 async fn create_secret(sandbox: &Sandbox, name: &str, data: Value) -> anyhow::Result<()> {

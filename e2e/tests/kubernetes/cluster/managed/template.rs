@@ -16,26 +16,9 @@ use crate::alone::layout::psql;
 
 /// Defines a kind whose `spec.size` must be positive. The chart allows only `Server`.
 async fn define(sandbox: &Sandbox, kind: &str) -> anyhow::Result<()> {
-    let plural = format!("{}s", kind.to_lowercase());
     let spec = json!({"type": "object", "properties": {"size": {"type": "integer", "minimum": 1}}});
-    let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}});
-    let name = format!("{plural}.{TEMPLATE_GROUP}");
-    let definition = json!({
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": name},
-        "spec": {
-            "group": TEMPLATE_GROUP,
-            "scope": "Namespaced",
-            "names": {"kind": kind, "plural": plural},
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
-        },
-    });
-    sandbox.apply(&definition.to_string()).await?;
-    sandbox
-        .kubectl(&["wait", "--for=condition=Established", "crd", &name, NO_TIMEOUT])
-        .await
-        .map(drop)
+    let schema = json!({"type": "object", "properties": {"spec": spec}});
+    sandbox.define(TEMPLATE_GROUP, kind, &schema).await
 }
 
 fn template(kind: &str, size: u32) -> Value {
