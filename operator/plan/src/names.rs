@@ -108,9 +108,10 @@ pub fn host_certificate(cluster: &str) -> String {
     format!("{cluster}-host-tls")
 }
 
-/// The Secret with the ID of the cluster's prefixes in `spec.objectStorage`. It outlives the TimCluster.
+/// The Secret with the ID of the cluster's prefixes in `spec.objectStorage`. It outlives the TimCluster. Its
+/// name avoids those that administrators give to the bucket's credentials.
 pub fn object_storage_secret(cluster: &str) -> String {
-    format!("{cluster}-object-storage")
+    format!("{cluster}-prefix-id")
 }
 
 /// A node's volume claim, as the StatefulSet names it.

@@ -187,9 +187,9 @@ fn id_outlives_the_timcluster() {
     let cluster = expanded(json!({"objectStorage": bucket()}));
     let mut made = desired(&cluster, "tim:1", &BTreeMap::new());
     made.add_short_forms(&cluster, &Platform::default());
-    let secret = made.get(&ObjectId::new("Secret", "chat-object-storage")).unwrap();
+    let secret = made.get(&ObjectId::new("Secret", "chat-prefix-id")).unwrap();
     assert!(secret["metadata"]["ownerReferences"].is_null());
-    let data = made.secret_data("chat-object-storage").unwrap();
+    let data = made.secret_data("chat-prefix-id").unwrap();
     assert_eq!(data["id"], object_storage_id(&cluster).unwrap().into_bytes());
 }
 
