@@ -162,11 +162,6 @@ impl Runtime {
             .map_or(MemberState::Joining, |member| member.state)
     }
 
-    /// Returns an account's sessions on this node, including those whose login is not acknowledged yet.
-    pub fn local_sessions_of(&self, account: &AccountId) -> Vec<SessionId> {
-        self.local_accounts.sessions_of(account)
-    }
-
     /// See [`tim_core::dispatch::Dispatcher::sessions_in`].
     pub fn local_sessions_in(&self, room: &ConversationId) -> Vec<(AccountId, SessionId)> {
         self.sessions.dispatcher.lock().sessions_in(*room)

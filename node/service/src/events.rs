@@ -43,10 +43,10 @@ fn event_of(kind: &str, account: Option<&AccountId>) -> TimEvent {
     }
 }
 
-fn with_peer(event: &TimEvent, peer: &AccountId) -> TimEvent {
+fn with_peer(event: TimEvent, peer: &AccountId) -> TimEvent {
     TimEvent {
         peer: Some(peer.as_str().to_owned()),
-        ..event.clone()
+        ..event
     }
 }
 
@@ -165,7 +165,7 @@ async fn send_change(
         }
         for account in recipients {
             let peer = if account == *one { other } else { one };
-            runtime.send_event([account].into(), &outgoing(&with_peer(&event, peer)));
+            runtime.send_event([account].into(), &outgoing(&with_peer(event.clone(), peer)));
         }
         return Ok(());
     }

@@ -46,6 +46,8 @@ pub enum Route {
     DeleteAccount,
     /// On the connection that owns the streamed message.
     Stream(StreamStep),
+    /// On its session, as soon as its frame is read.
+    Watch,
     /// On a connection without a login, which it dedicates to mailboxes.
     MailboxInfo,
     /// On a mailbox connection.

@@ -106,7 +106,7 @@ impl Runtime {
             Recipients::Accounts(accounts) => {
                 let sessions = accounts
                     .iter()
-                    .flat_map(|account| self.local_sessions_of(account));
+                    .flat_map(|account| self.local_accounts.sessions_of(account));
                 self.post_relayed(sessions, relayed);
             }
             Recipients::Room(room, except) => self.post_in_room(room, except, relayed),

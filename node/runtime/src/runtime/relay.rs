@@ -86,16 +86,16 @@ impl Runtime {
     /// to share their write.
     pub(super) fn post_relayed(&self, sessions: impl Iterator<Item = SessionId>, relayed: &Arc<Relayed>) {
         let mut sessions = sessions.peekable();
-        let hint = sessions.peek().and_then(|_| Hint::of(relayed)).map(Arc::new);
-        let is_deferred = hint.as_ref().is_some_and(|hint| hint.may_wait()) && self.databases.pacer.is_busy();
-        let post = |session| match hint.clone() {
-            Some(hint) if is_deferred => self.sessions.post_deferred(session, Input::Hint(hint)),
-            Some(hint) => self.sessions.post(session, Input::Hint(hint)),
-            None => self.sessions.post(session, Input::Relayed(Arc::clone(relayed))),
+        let Some(hint) = sessions.peek().and_then(|_| Hint::of(relayed)) else {
+            for session in sessions {
+                // The session may have ended.
+                let _ = self.sessions.post(session, Input::Relayed(Arc::clone(relayed)));
+            }
+            return;
         };
-        for session in sessions {
-            // The session may have ended.
-            let _ = post(session);
+        let may_wait = hint.may_wait() && self.databases.pacer.is_busy();
+        if !self.sessions.post_hint(sessions, hint, may_wait) {
+            self.metrics.frames_dropped.add(1, &[]);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! A `typing`, `read`, `changed` or `pins` event for the sessions of this node, encoded once per form
 //! regardless of their number.
 
+use super::watch::RoomActivity;
 use super::{Relayed, Typed};
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
@@ -13,7 +14,9 @@ use tim_wire::{Encoding, WireStruct as _};
 /// An event and its cached encodings.
 #[derive(Debug)]
 pub struct Hint {
-    event: TimEvent,
+    pub(super) event: TimEvent,
+    /// Set if a session's `watch` can filter it.
+    pub(super) activity: Option<RoomActivity>,
     /// Set for `typing`.
     pub typed: Option<Typed>,
     /// By encoding, and by whether a batch is split.
@@ -40,11 +43,16 @@ impl Hint {
         });
         let is_shared =
             [event::TYPING, event::READ, event::CHANGED, event::PINS].contains(&event.kind.as_str());
-        is_shared.then(|| Self {
+        is_shared.then(|| Self::new(event, typed))
+    }
+
+    pub(super) fn new(event: TimEvent, typed: Option<Typed>) -> Self {
+        Self {
+            activity: RoomActivity::of(&event),
             event,
             typed,
             frames: Default::default(),
-        })
+        }
     }
 
     /// Whether it is frequent and not urgent.

@@ -69,10 +69,11 @@ impl LocalAccounts {
         }
     }
 
-    pub fn sessions_of(&self, account: &AccountId) -> Vec<SessionId> {
+    /// Returns an account's sessions, including those whose login is not acknowledged yet.
+    pub fn sessions_of(&self, account: &AccountId) -> SmallVec<[SessionId; 2]> {
         let part = self.part(account).lock();
         let sessions = part.get(account).map(|held| held.sessions.iter());
-        sessions.map_or_else(Vec::new, |sessions| {
+        sessions.map_or_else(SmallVec::new, |sessions| {
             sessions.map(|(session, _)| *session).collect()
         })
     }
@@ -172,7 +173,7 @@ mod tests {
         let other = accounts.join(&alice, SessionId(2), &device(1));
         assert!(Arc::ptr_eq(&one, &other));
         accounts.leave(&alice, SessionId(1));
-        assert_eq!(accounts.sessions_of(&alice), [SessionId(2)]);
+        assert_eq!(accounts.sessions_of(&alice)[..], [SessionId(2)]);
         accounts.leave(&alice, SessionId(2));
         assert!(accounts.sessions_of(&alice).is_empty());
         let anew = accounts.join(&alice, SessionId(3), &device(1));

@@ -4,6 +4,7 @@
 //! A session runs in its connection's task. Posting never waits.
 
 mod dispatch;
+mod held_reads;
 mod hint;
 mod local_accounts;
 mod locations;
@@ -14,6 +15,7 @@ mod sender;
 mod stream_frame;
 mod table;
 mod typing;
+mod watch;
 
 pub use dispatch::Requester;
 pub use hint::Hint;

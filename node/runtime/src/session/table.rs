@@ -1,6 +1,8 @@
 //! The sessions of this node by ID, sharded so that posts seldom contend for a lock.
 
-use super::Input;
+use super::held_reads::{self, HELD_MAX, HOLD, HeldRead};
+use super::watch::Watch;
+use super::{Hint, Input};
 use crate::batcher::Batcher;
 use crate::session::Mailbox;
 use parking_lot::{Mutex, RwLock};
@@ -9,7 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tim_core::dispatch::Dispatcher;
-use tim_core::id::SessionId;
+use tim_core::id::{AccountId, RoomId, SessionId};
+use tim_wire::extension::event;
 use tokio::time::Instant;
 
 /// Shards of the table. IDs are random, so they spread evenly.
@@ -19,17 +22,25 @@ const DEFERRAL: Duration = Duration::from_millis(100);
 /// Sessions whose deferral ends within this time are woken together.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(5);
 
+#[derive(Debug)]
+struct Entry {
+    mailbox: Arc<Mailbox>,
+    /// Set from the session's first `watch` on.
+    watch: Option<Watch>,
+}
+
 /// All logged-in sessions.
 #[derive(Debug)]
 pub struct SessionTable {
     /// Indexes them by account and by room.
     pub dispatcher: Mutex<Dispatcher>,
-    parts: Vec<RwLock<HashMap<SessionId, Arc<Mailbox>>>>,
+    parts: Vec<RwLock<HashMap<SessionId, Entry>>>,
     count: AtomicUsize,
     /// Admin connections that push to streams. They have mailboxes but do not count as sessions.
     guests: RwLock<HashMap<SessionId, Arc<Mailbox>>>,
     /// The mailboxes with deferred inputs, in order of their deadlines.
     deferred: Arc<Batcher<(Instant, Arc<Mailbox>)>>,
+    held_reads: Arc<Batcher<HeldRead>>,
 }
 
 impl Default for SessionTable {
@@ -40,18 +51,25 @@ impl Default for SessionTable {
             count: AtomicUsize::new(0),
             guests: RwLock::default(),
             deferred: Arc::new(Batcher::new(1)),
+            held_reads: Arc::new(Batcher::new(1)),
         }
     }
 }
 
 impl SessionTable {
-    fn part(&self, session: SessionId) -> &RwLock<HashMap<SessionId, Arc<Mailbox>>> {
+    fn part(&self, session: SessionId) -> &RwLock<HashMap<SessionId, Entry>> {
         // The modulus keeps the index in bounds.
         &self.parts[usize::try_from(session.0 % PARTS as u64).unwrap_or(0)]
     }
 
+    fn mailbox(&self, session: SessionId) -> Option<Arc<Mailbox>> {
+        let part = self.part(session).read();
+        part.get(&session).map(|entry| Arc::clone(&entry.mailbox))
+    }
+
     pub fn insert(&self, session: SessionId, mailbox: Arc<Mailbox>) {
-        if self.part(session).write().insert(session, mailbox).is_none() {
+        let entry = Entry { mailbox, watch: None };
+        if self.part(session).write().insert(session, entry).is_none() {
             self.count.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -73,7 +91,7 @@ impl SessionTable {
 
     /// Posts to a session, or returns the input if the session is not on this node.
     pub fn post(&self, session: SessionId, input: Input) -> Result<(), Input> {
-        let mailbox = self.part(session).read().get(&session).cloned();
+        let mailbox = self.mailbox(session);
         match mailbox.or_else(|| self.guests.read().get(&session).cloned()) {
             Some(mailbox) => mailbox.post(input),
             None => Err(input),
@@ -82,8 +100,8 @@ impl SessionTable {
 
     /// Like [`Self::post`], but the session takes the input with its next one, or after 100 ms. The order is
     /// kept.
-    pub(crate) fn post_deferred(&self, session: SessionId, input: Input) -> Result<(), Input> {
-        let Some(mailbox) = self.part(session).read().get(&session).cloned() else {
+    fn post_deferred(&self, session: SessionId, input: Input) -> Result<(), Input> {
+        let Some(mailbox) = self.mailbox(session) else {
             return Err(input);
         };
         if mailbox.post_deferred(input)? {
@@ -98,6 +116,65 @@ impl SessionTable {
             });
         }
         Ok(())
+    }
+
+    /// Limits a session's `typing` and `read` events of other accounts to `room` and direct conversations. It
+    /// applies to every event that is posted after it returns.
+    pub fn watch(&self, session: SessionId, account: &AccountId, room: Option<&RoomId>) {
+        if let Some(entry) = self.part(session).write().get_mut(&session) {
+            entry.watch = Some(Watch::new(account, room));
+        }
+    }
+
+    /// Posts an event to those of the sessions that want it. One that `may_wait` is deferred, and if it is a
+    /// `read` event, it is first held to be merged. Returns false if it is dropped.
+    pub(crate) fn post_hint(
+        self: &Arc<Self>,
+        sessions: impl Iterator<Item = SessionId>,
+        hint: Hint,
+        may_wait: bool,
+    ) -> bool {
+        // A position does not overtake the held ones when the node stops being busy.
+        let held = (hint.event.kind == event::READ).then(|| self.held_reads.length());
+        let Some(held) = held.filter(|held| may_wait || *held > 0) else {
+            self.post_watched(sessions, hint, may_wait);
+            return true;
+        };
+        if held >= HELD_MAX {
+            return false;
+        }
+        let table = Arc::clone(self);
+        let release = move |reads: Vec<HeldRead>| {
+            for HeldRead { event, sessions } in held_reads::merge(reads) {
+                table.post_watched(sessions.into_iter(), Hint::new(event, None), true);
+            }
+            std::future::ready(())
+        };
+        let read = HeldRead::new(hint.event, sessions);
+        self.held_reads.add(read, HOLD, usize::MAX, release);
+        true
+    }
+
+    fn post_watched(&self, sessions: impl Iterator<Item = SessionId>, hint: Hint, is_deferred: bool) {
+        let hint = Arc::new(hint);
+        for session in sessions.filter(|session| self.wants(*session, &hint)) {
+            let input = Input::Hint(Arc::clone(&hint));
+            // The session may have ended.
+            let _ = if is_deferred {
+                self.post_deferred(session, input)
+            } else {
+                self.post(session, input)
+            };
+        }
+    }
+
+    fn wants(&self, session: SessionId, hint: &Hint) -> bool {
+        let Some(activity) = &hint.activity else {
+            return true;
+        };
+        let part = self.part(session).read();
+        let watch = part.get(&session).and_then(|entry| entry.watch);
+        watch.is_none_or(|watch| watch.passes(activity))
     }
 
     pub fn contains(&self, session: SessionId) -> bool {
@@ -130,6 +207,7 @@ mod tests {
     use super::*;
     use crate::session::CloseReason;
     use std::future::poll_fn;
+    use tim_wire::extension::TimEvent;
     use tokio::time::{sleep, timeout};
 
     #[test]
@@ -231,6 +309,44 @@ mod tests {
         };
         let (taken, ()) = futures::future::join(take(&mailbox, began), later).await;
         assert_eq!(taken, (vec![13], 300));
+    }
+
+    /// Posts a reader's event in the room `one` to sessions 1 and 2.
+    fn post_read(table: &Arc<SessionTable>, reader: &str, may_wait: bool) -> bool {
+        let read = TimEvent {
+            kind: event::READ.to_owned(),
+            room: Some("one".to_owned()),
+            account: Some(reader.to_owned()),
+            mid: Some(1),
+            ..TimEvent::default()
+        };
+        table.post_hint([1, 2].into_iter().map(SessionId), Hint::new(read, None), may_wait)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn held_reads_are_merged_and_then_filtered_before_the_mailbox() {
+        let table = Arc::new(SessionTable::default());
+        let began = Instant::now();
+        let opens = open(&table, 1);
+        let leaves = open(&table, 2);
+        let alice = AccountId::new("alice").unwrap();
+        let room = RoomId::new("one").unwrap();
+        table.watch(SessionId(1), &alice, None);
+        assert!(post_read(&table, "bob", true));
+        sleep(HOLD / 2).await;
+        assert!(post_read(&table, "carol", false));
+        table.watch(SessionId(1), &alice, Some(&room));
+        table.watch(SessionId(2), &alice, None);
+        sleep(HOLD / 2 + FLUSH_INTERVAL).await;
+        assert_eq!((opens.length(), leaves.length()), (1, 0));
+        assert!(take(&opens, began).await.1 <= (HOLD + DEFERRAL).as_millis());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn held_reads_are_limited() {
+        let table = Arc::new(SessionTable::default());
+        let held = (0..=HELD_MAX).filter(|_| post_read(&table, "bob", true));
+        assert_eq!(held.count(), HELD_MAX);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,6 @@
-//! Gathers and sends `read` events. They need no statement while the memberships are cached.
+//! Sends `read` events. They need no statement while the memberships are cached.
+//!
+//! The positions of one commit share their events, and a busy recipient's node merges those further.
 
 use super::{Events, event_of, in_room, outgoing, with_peer};
 use crate::chat::Chat;
@@ -6,15 +8,11 @@ use crate::error::Error;
 use crate::send::audience::SMALL_ROOM_MEMBERS_MAX;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::shares_receipts;
 use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
 use tim_wire::extension::{TimEvent, TimReceipt, event};
-
-/// The pause of a busy node after each batch.
-const GATHER_FOR: Duration = Duration::from_millis(250);
 
 /// A queued read position.
 #[derive(Debug, Default)]
@@ -87,33 +85,31 @@ pub(super) async fn send_events(events: &Events) {
             match chat {
                 Chat::Room(room) => rooms.entry((room, viewers)).or_default().push(receipt),
                 Chat::Peer(peer) => {
-                    let event = read_event(&[receipt]);
+                    let event = read_event(vec![receipt]);
                     for viewer in viewers.iter() {
                         let other = if *viewer == reader { &peer } else { &reader };
-                        runtime.send_event([viewer.clone()].into(), &outgoing(&with_peer(&event, other)));
+                        let event = with_peer(event.clone(), other);
+                        runtime.send_event([viewer.clone()].into(), &outgoing(&event));
                     }
                 }
             }
         }
         for ((room, viewers), receipts) in rooms {
-            runtime.send_event(viewers, &outgoing(&in_room(read_event(&receipts), &room)));
+            runtime.send_event(viewers, &outgoing(&in_room(read_event(receipts), &room)));
         }
-        if runtime.databases.pacer.is_busy() {
-            tokio::time::sleep(GATHER_FOR).await;
-        } else {
-            tokio::task::yield_now().await;
-        }
+        // The other requests of the same commit queue their positions meanwhile.
+        tokio::task::yield_now().await;
     }
 }
 
-fn read_event(receipts: &[TimReceipt]) -> TimEvent {
+fn read_event(receipts: Vec<TimReceipt>) -> TimEvent {
     let mut event = event_of(event::READ, None);
-    match receipts {
-        [only] => {
-            event.account = Some(only.account.clone());
+    match <[TimReceipt; 1]>::try_from(receipts) {
+        Ok([only]) => {
+            event.account = Some(only.account);
             event.mid = Some(only.mid);
         }
-        several => event.receipts = Some(several.to_vec()),
+        Err(several) => event.receipts = Some(several),
     }
     event
 }

@@ -51,7 +51,7 @@ impl Events {
             .map_or_else(clock::wall_ns, |request| request.at_ns);
         let event = event_of(event::TYPING, Some(me));
         let (event, members, changes) = match chat {
-            Chat::Peer(_) => (with_peer(&event, me), 2, Default::default()),
+            Chat::Peer(_) => (with_peer(event, me), 2, Default::default()),
             Chat::Room(room) => {
                 let (found, changes) = self.access.writable_room_with_changes(room, me).await?;
                 (in_room(event, room), found.members, changes)

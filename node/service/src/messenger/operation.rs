@@ -79,10 +79,11 @@ impl Unrouted {
         assert!(!matches!(route, Route::Service), "use `decode` or `guarded`");
         assert!(
             matches!(
-                (self.0.ordering, self.0.fetch),
-                (Ordering::Exclusive, Fetch::NoFetch)
+                (route, self.0.ordering, self.0.fetch),
+                (Route::Watch, Ordering::Immediate, Fetch::NoFetch)
+                    | (_, Ordering::Exclusive, Fetch::NoFetch)
             ),
-            "an operation of a connection must be `Exclusive` and `NoFetch`"
+            "an operation of a connection must be `NoFetch`, and `Exclusive` unless it is `watch`"
         );
         Declaration {
             policy: Policy { route, ..self.0 },

@@ -139,12 +139,12 @@ impl Room {
     }
 
     async fn reads_share_a_frame_for_a_session_that_opts_in(&mut self, cluster: &TestCluster, mid: i64) {
-        let id = cluster.register(1, "modern").await;
+        let id = cluster.register(0, "modern").await;
         let mut auth = messenger_auth("modern", None);
         auth.extend
             .get_or_insert_default()
             .insert(login::BATCHED_READS.to_owned(), "1".to_owned());
-        let mut modern = Box::pin(Raw::logged_in(cluster.port(1), &auth)).await;
+        let mut modern = Box::pin(Raw::logged_in(cluster.port(0), &auth)).await;
         self.founder
             .performs(business::PULL_ROOM, &self.id, Some(&id))
             .await;

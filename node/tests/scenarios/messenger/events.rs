@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use crate::support::caches::counted;
-use crate::support::messenger::{in_room, with_peer};
+use crate::support::messenger::{in_room, request, with_peer};
 use crate::support::people::{OPEN, to_room};
 use crate::support::person::{Person, direct};
 use crate::support::raw::Raw;
@@ -150,6 +150,60 @@ async fn slow_link_delays_only_its_own_events_and_typing_never_follows_its_messa
         people.rotate_left(1);
     }
     assert!(overtaken > 0);
+}
+
+/// Returns the room of the next `typing` or `read` event of an account.
+async fn next_room(receiver: &mut Raw, kind: &str, account: &str) -> Option<String> {
+    let found = receiver.event_where(|found| found.kind == kind && found.account.as_deref() == Some(account));
+    found.await.room
+}
+
+/// Alice acts in the hidden room first, so an event from there would arrive first.
+#[tim_macros::scenario]
+async fn watch_passes_the_shown_room_direct_conversations_and_own_reads() {
+    let cluster = TestCluster::start(2, &["d0"]).await;
+    let mut alice = join(&cluster, 0, "alice").await;
+    let mut bob = join(&cluster, 1, "bob").await;
+    alice.befriend(&mut bob).await;
+    let mut rooms = Vec::new();
+    for text in ["hidden", "shown"] {
+        let room = alice.new_room(OPEN, &[&bob.id]).await;
+        let mid = bob.send_text_in(&room, text).await.mid;
+        let read = TimRequest {
+            mid,
+            ..in_room(op::READ, &room)
+        };
+        rooms.push((room, read));
+    }
+    let (hidden, read_hidden) = &rooms[0];
+    let (shown, _) = &rooms[1];
+    bob.call(in_room(op::WATCH, shown)).await;
+    let error = bob.try_call(in_room(op::WATCH, "")).await.error.unwrap();
+    assert_eq!(error.code, Some(4104));
+    for (room, read) in &rooms {
+        alice.call(in_room(op::TYPING, room)).await;
+        alice.call(read.clone()).await;
+        cluster.advance(SECOND).await;
+    }
+    for kind in [event::TYPING, event::READ] {
+        assert_eq!(next_room(&mut bob, kind, &alice.id).await.as_ref(), Some(shown));
+    }
+
+    bob.send_request(in_room(op::WATCH, hidden)).await;
+    let receipts = bob.call(in_room(op::RECEIPTS, hidden)).await.receipts.unwrap();
+    let missed = receipts.iter().find(|receipt| receipt.account == alice.id);
+    assert_eq!(missed.map(|receipt| receipt.mid), read_hidden.mid);
+
+    bob.call(request(op::WATCH)).await;
+    alice.call(with_peer(op::TYPING, &bob.id)).await;
+    assert_eq!(next_room(&mut bob, event::TYPING, &alice.id).await, None);
+    let own = TimRequest {
+        mid: alice.send_text_in(hidden, "unread").await.mid,
+        ..in_room(op::READ, hidden)
+    };
+    bob.call(own).await;
+    let room = next_room(&mut bob.raw, event::READ, &bob.id).await;
+    assert_eq!(room.as_ref(), Some(hidden));
 }
 
 /// Returns a room with 100 further members, who are offline.

@@ -241,6 +241,8 @@ pub(crate) enum Request {
     /// Sends a transient message.
     Stream(Chat, Option<RoomNumber>),
     Type(Chat),
+    /// Names the room that the connection shows.
+    Watch(Option<RoomNumber>),
     /// Sends a signal of a call, which is delivered like a message but is in no history.
     Signal(Chat),
     Edit(Marker),

@@ -278,8 +278,10 @@ impl<'a> Checker<'a> {
             let receives = |device: &Device| match signal {
                 Signal::Wake => *device == Device::Modern,
                 _ => {
+                    let watched = self.driver.watched.get(&(user, *device));
                     self.driver.online.contains_key(&(user, *device))
                         && (*device == Device::Modern || !signal.is_event())
+                        && watched.is_none_or(|shown| signal.passes_watch(user, *shown))
                 }
             };
             for device in DEVICES.into_iter().filter(receives) {

@@ -1,7 +1,7 @@
 //! Performs actions on real nodes.
 
 use crate::model::action::{
-    Chat, Device, Marker, OPEN, PRIVATE, Request, RoomRequest, USERS, User, has_file,
+    Chat, Device, Marker, OPEN, PRIVATE, Request, RoomNumber, RoomRequest, USERS, User, has_file,
 };
 use crate::model::checker::BATCH_PAUSE;
 use crate::model::frames::Frame;
@@ -65,6 +65,8 @@ pub(crate) struct Driver<'a> {
     pub(crate) accounts: Vec<String>,
     pub(crate) rooms: Vec<String>,
     pub(crate) online: BTreeMap<(User, Device), Raw>,
+    /// The latest `watch` of each device since its login.
+    pub(crate) watched: BTreeMap<(User, Device), Option<RoomNumber>>,
     /// The rewind epoch that each device has learnt last, from its login or from an event.
     pub(crate) epochs: BTreeMap<(User, Device), Option<i64>>,
     /// The `mid` of each message, from its echo.
@@ -108,6 +110,7 @@ impl<'a> Driver<'a> {
             accounts,
             rooms,
             online: BTreeMap::new(),
+            watched: BTreeMap::new(),
             epochs: BTreeMap::new(),
             mids: BTreeMap::new(),
             last_message: None,
@@ -132,6 +135,7 @@ impl<'a> Driver<'a> {
                 client.accepted(Command::Auth, &auth).await.t2
             }
         };
+        self.watched.remove(&(user, device));
         self.epochs.insert((user, device), epoch);
         for message in client.offline().await {
             self.note(user, device, &message.encode_payload(Encoding::Json));
@@ -413,6 +417,9 @@ impl<'a> Driver<'a> {
             _ => response.mid,
         };
         self.mids.extend(mid.map(|mid| (marker, mid)));
+        if let Request::Watch(room) = given {
+            self.watched.insert((user, device), room);
+        }
         if let Request::In(_, RoomRequest::CreateLink) = given {
             self.tokens
                 .extend(response.token.clone().map(|token| (marker, token)));

@@ -202,6 +202,8 @@ impl Driver<'_> {
             Request::Start(_, id) => piece(id, 0, self.content(id)),
             Request::Finish(_) => request("finishMessage"),
             Request::Type(chat) => in_chat("typing", chat),
+            Request::Watch(None) => request("watch"),
+            Request::Watch(Some(room)) => in_chat("watch", Chat::Room(room)),
             Request::RemoveReaction(target, _) => at("removeReaction", target),
             Request::Pin(target, _) => at("pinMessage", target),
             Request::MarkRead(target) => at("read", target),

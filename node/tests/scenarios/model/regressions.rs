@@ -9,7 +9,7 @@ use crate::model::action::Device::{Classic, Modern};
 use crate::model::action::Fault::{Cut, Heal, Skew};
 use crate::model::action::Request::{
     AddFriend, Block, Burn, Clear, Download, Edit, Finish, Forget, Forward, Hide, In, MarkRead, MuteChat,
-    Pin, React, RemoveReaction, Report, Revoke, Send, Start, Stream, Type, Unreact,
+    Pin, React, RemoveReaction, Report, Revoke, Send, Start, Stream, Type, Unreact, Watch,
 };
 use crate::model::action::Role::{Admin, Holder};
 use crate::model::action::RoomRequest::{
@@ -108,7 +108,7 @@ const HISTORIES: [&[Action]; 12] = [
 ];
 
 /// These begin in the same way, and do not depend on replication.
-const LOCAL_HISTORIES: [&[Action]; 11] = [
+const LOCAL_HISTORIES: [&[Action]; 12] = [
     // A setting that the server marks in an edit does not make its retry a new one.
     &[
         As(1, Modern, Edit(3)),
@@ -147,6 +147,18 @@ const LOCAL_HISTORIES: [&[Action]; 11] = [
         As(1, Classic, Send(Direct(1, 2), Some(0))),
         As(2, Classic, Burn(5)),
         As(2, Classic, Burn(5)),
+    ],
+    // `watch` filters other rooms until the next login, and gives a non-member nothing.
+    &[
+        As(0, Modern, Watch(Some(0))),
+        As(1, Modern, Watch(Some(1))),
+        As(2, Modern, Watch(None)),
+        As(3, Modern, Watch(Some(0))),
+        As(2, Classic, MarkRead(3)),
+        As(1, Modern, Type(Room(0))),
+        Disconnect(2, Modern),
+        As(2, Modern, React(3)),
+        As(0, Modern, MarkRead(3)),
     ],
     // A friend's block is silent, hides receipts, and stops what is addressed to the blocker.
     &[

@@ -185,6 +185,8 @@ impl Model {
             | Request::Pins(chat)
             | Request::Receipts(chat) => self.may_read(user, chat)?,
             Request::List | Request::Export | Request::Search(None) | Request::Mentions => {}
+            // It needs no membership, and the driver keeps the state of connections.
+            Request::Watch(_) => {}
             Request::Find(other) => require(!self.deleted.contains(&other))?,
             Request::Forget => only_if(self.revoke_credential(user, false))?,
             Request::In(room, request) => self.in_room(marker, (user, room), request)?,

@@ -36,6 +36,16 @@ impl Signal {
     pub(crate) fn is_event(self) -> bool {
         !matches!(self, Self::Transient(_) | Self::Erased(..) | Self::Notice(_))
     }
+
+    /// Whether it reaches a connection of `user` that has sent `watch` with `shown`.
+    pub(crate) fn passes_watch(self, user: User, shown: Option<RoomNumber>) -> bool {
+        match self {
+            Self::Read(Chat::Room(room), actor, _) | Self::Typing(Chat::Room(room), actor) => {
+                actor == user || shown == Some(room)
+            }
+            _ => true,
+        }
+    }
 }
 
 /// The signals that users may receive. Those with `true` must arrive.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use tim_node_service::accounts::Requester;
 use tim_node_service::policy::{Ordering, Policy, Route};
-use tim_node_service::{Error, messenger};
+use tim_node_service::{Error, messenger, tim};
 use tim_store::Priority;
 use tim_telemetry::slow::{self, Ended, Unanswered};
 use tim_telemetry::{Kind, Span, attribute, names};
@@ -39,6 +39,9 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     };
     let Some(live) = &mut connection.live else { return };
     live.learn(&connection.edge, frame);
+    if call.policy.route == Route::Watch {
+        return watch(connection, call, &request);
+    }
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
     let kind = match (call.policy.ordering, call.policy.name) {
         (Ordering::Immediate, _) => background::Kind::Immediate,
@@ -79,8 +82,25 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     }
 }
 
+/// Sets the session's filter before its next frame is read. A later `receipts` request therefore returns
+/// every position whose event the old filter has dropped.
+fn watch(connection: &mut Connection, call: Call, request: &TimRequest) {
+    let Some(live) = &connection.live else { return };
+    let runtime = &connection.edge.runtime;
+    let parse = |room| tim::room(&runtime.ids, Some(room), "request.room", Error::Invalid);
+    let result = request.room.as_deref().map(parse).transpose().map(|room| {
+        runtime.sessions.watch(live.id, &live.account, room.as_ref());
+        TimResponse {
+            id: Some(request.id),
+            ..TimResponse::default()
+        }
+    });
+    call.respond_in_order(connection, result.map_err(Refusal::from));
+}
+
 fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, bytes_max: usize) {
     match call.policy.route {
+        Route::Watch => watch(connection, call, &request),
         Route::DeleteAccount => delete_account(connection, call, request),
         Route::Stream(step) => {
             let respond: streamed::Respond =
