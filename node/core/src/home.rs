@@ -12,7 +12,6 @@ mod held_back;
 mod hosted;
 mod machine;
 mod members;
-mod pacing;
 #[cfg(test)]
 mod tests;
 
@@ -24,11 +23,11 @@ use crate::delivery::Committed;
 use crate::id::{AccountId, ConversationId, DatabaseName, Epoch, NodeName, Seq, Tenure, Version};
 use crate::map::PartitionMap;
 use crate::mutation::Mutations;
+use crate::pacer::TickConfig;
 use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use crate::view::View;
 
 pub use machine::Home;
-pub use pacing::PacingConfig;
 
 /// Identifies a batch or load in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -164,7 +163,7 @@ pub struct Config {
     /// waiting for a lock.
     pub another_after_ms: u64,
     /// The wait between transactions under load.
-    pub pacing: PacingConfig,
+    pub tick: TickConfig,
     /// The first backoff after a failed transaction, in milliseconds. It doubles with each failure.
     pub retry_min_ms: u64,
     /// The longest backoff after a failed transaction, in milliseconds.
@@ -199,7 +198,7 @@ impl Default for Config {
             in_flight_per_server: 4,
             ready_for_another: 64,
             another_after_ms: 100,
-            pacing: PacingConfig::default(),
+            tick: TickConfig::default(),
             retry_min_ms: 10,
             retry_max_ms: 1_000,
             fence_retry_ms: 20,

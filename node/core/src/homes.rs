@@ -85,16 +85,6 @@ impl Homes {
             .or_else(|| placement::highest(&conversation.0, writers.substitutes.iter()))
             .map(|node| &node.name)
     }
-
-    /// Returns the number of nodes that commit messages to a database.
-    #[must_use]
-    pub fn writers(&self, database: &DatabaseName) -> usize {
-        let writers = self
-            .databases
-            .iter()
-            .find(|writers| writers.database == *database);
-        writers.map_or(0, |writers| writers.nodes.len())
-    }
 }
 
 impl Writers {

@@ -1,10 +1,42 @@
-//! Gives a busy node a constant budget of batches for `typing`, `read` and list syncs.
+//! Decides how long a node's work waits, in order to share a transaction or a write.
 //!
-//! These requests wait for the start of the next *cycle*, and then share one batch per database. A cycle
-//! grows with the number of databases, so batches are at least as large as with one. Many databases take
-//! turns within the cycle, because messages would wait behind all their batches at once.
+//! A quiet node never waits. Under load:
+//!
+//! - Commits to a database are a *tick* apart.
+//! - `typing`, `read` and list syncs wait for the next *cycle*, and then share one batch per database. Many
+//!   databases take turns within the cycle, because messages would wait behind all their batches at once.
+//! - Hints for a peer wait for other traffic to it.
+//! - Cursors are saved less often.
+
+mod rate;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::time::Moment;
+
+pub(crate) use rate::Rate;
+
+/// The tick is zero up to this many conversations per second, because idle CPU time is not worth any latency.
+const TICK_ABOVE: u64 = 150;
+const TICK_FULL_AT: u64 = 270;
+/// A conversation counts only if it was idle for this long after its last commit. An earlier message may
+/// have waited for the echo, and a tick would slow such a sender without enlarging any batch.
+pub(crate) const IDLE_MIN_MS: u64 = 50;
+/// A database waits only if it gets a message within this many ticks, on average.
+const TICKS_PER_MESSAGE_MAX: u64 = 2;
+
+/// Cursor updates per second from which cursors are saved less often.
+const CURSORS_ABOVE: u64 = 500;
+/// The rate down to which that lasts. The same traffic then makes far fewer updates.
+const CURSORS_STILL_ABOVE: u64 = 100;
+/// Both are divided by the number of databases, up to this one, because each needs its own transactions.
+const CURSOR_DATABASES_MAX: usize = 8;
+const CURSORS_BUSY_MS: u64 = 2_000;
+
+/// The recipient's node may hold a hint for as long again, and the protocol allows 200 ms in all.
+const DEFERRAL_MS: u64 = 100;
 
 const WINDOW_MS: u64 = 2_000;
 /// The node is busy after this many accounts have sent a request within one window. A few clients that each
@@ -12,18 +44,48 @@ const WINDOW_MS: u64 = 2_000;
 const BUSY_ACCOUNTS: usize = 24;
 /// It outlasts one quiet window.
 const BUSY_MS: u64 = 3 * WINDOW_MS;
-const LENGTH_MIN_MS: u64 = 50;
-/// More than keeps the number of batches constant, because nodes with several databases also spend time on
-/// their peers.
+const LENGTH_MIN_MS: u64 = 250;
 const MS_PER_FURTHER_DATABASE: u64 = 150;
 const LENGTH_MAX_MS: u64 = 1_000;
 /// More databases than this take turns.
 const TOGETHER_MAX: usize = 8;
 const TURNS: u64 = 20;
 
-/// A node's recent requests, and the start of its latest cycle.
+/// The length of the tick.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TickConfig {
+    /// The length under full load, in milliseconds.
+    pub max_ms: u64,
+    /// Each conversation counts this many times. The simulator raises it, because it has few.
+    pub load_factor: u64,
+}
+
+impl Default for TickConfig {
+    fn default() -> Self {
+        Self {
+            max_ms: 20,
+            load_factor: 1,
+        }
+    }
+}
+
+/// A node's one pacer, which the engine's shards share with their driver.
+#[derive(Debug, Clone, Default)]
+pub struct Handle(Arc<Mutex<Pacer>>);
+
+impl Handle {
+    /// The guard must not be held beyond one call.
+    pub fn lock(&self) -> MutexGuard<'_, Pacer> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A node's recent load, and the start of its latest cycle.
 #[derive(Debug, Default)]
 pub struct Pacer {
+    conversations: Rate,
+    cursors: Rate,
+    cursors_busy_until: Moment,
     window: u64,
     /// The hashes of the window's accounts.
     accounts: Vec<u64>,
@@ -32,6 +94,45 @@ pub struct Pacer {
 }
 
 impl Pacer {
+    /// Counts conversations that got a message after being idle.
+    pub(crate) fn count_conversations(&mut self, now: Moment, conversations: u64) {
+        self.conversations.add(now, conversations);
+    }
+
+    /// Returns the least time between the starts of two commits to a database, which gets the given share of
+    /// the node's conversations.
+    pub(crate) fn tick_ms(&self, now: Moment, database: &Rate, max_ms: u64) -> u64 {
+        let load = self.conversations.per_second(now).clamp(TICK_ABOVE, TICK_FULL_AT);
+        let tick_ms = (max_ms * (load - TICK_ABOVE)).div_ceil(TICK_FULL_AT - TICK_ABOVE);
+        let gains = database.per_second(now) * tick_ms * TICKS_PER_MESSAGE_MAX >= 1_000;
+        if gains { tick_ms } else { 0 }
+    }
+
+    /// Counts saved cursors.
+    pub fn count_cursors(&mut self, now: Moment, updates: usize, databases: usize) {
+        self.cursors.add(now, updates as u64);
+        let threshold = if self.is_busy_with_cursors(now) {
+            CURSORS_STILL_ABOVE
+        } else {
+            CURSORS_ABOVE
+        };
+        if self.cursors.per_second(now) > threshold / databases.clamp(1, CURSOR_DATABASES_MAX) as u64 {
+            self.cursors_busy_until = now.plus_ms(CURSORS_BUSY_MS);
+        }
+    }
+
+    /// Returns whether each cursor should be saved less often.
+    #[must_use]
+    pub fn is_busy_with_cursors(&self, now: Moment) -> bool {
+        now < self.cursors_busy_until
+    }
+
+    /// Returns how long hints and their lookups wait after a write to their peer, if at all.
+    #[must_use]
+    pub fn deferral_ms(&self, now: Moment) -> Option<u64> {
+        self.is_busy(now).then_some(DEFERRAL_MS)
+    }
+
     /// Counts a request of the account with this hash.
     pub fn count(&mut self, now: Moment, account: u64) {
         if std::mem::replace(&mut self.window, now.0 / WINDOW_MS) != self.window {
@@ -45,6 +146,7 @@ impl Pacer {
         }
     }
 
+    /// Returns whether requests wait for the cycle.
     #[must_use]
     pub fn is_busy(&self, now: Moment) -> bool {
         now < self.busy_until
@@ -79,83 +181,5 @@ impl Pacer {
         let length_ms = self.length_ms(now, databases);
         let offset_ms = database % TURNS * length_ms / TURNS;
         Some(now.plus_ms((offset_ms + length_ms - now.0 % length_ms) % length_ms))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::placement;
-    use std::collections::{BTreeMap, BTreeSet};
-
-    /// Returns the times and accounts of a minute of random requests.
-    fn requests(accounts: u64, per_second: u64) -> impl Iterator<Item = (Moment, u64)> {
-        (0..60_000_u64).filter_map(move |ms| {
-            let random = placement::hash(&ms.to_be_bytes());
-            (random % 1_000 < per_second).then_some((Moment(ms), (random >> 32) % accounts))
-        })
-    }
-
-    #[test]
-    fn few_accounts_or_few_requests_never_wait() {
-        for (accounts, per_second) in [(BUSY_ACCOUNTS as u64 - 1, 500), (10_000, 3)] {
-            let mut cycle = Pacer::default();
-            for (now, account) in requests(accounts, per_second) {
-                cycle.count(now, account);
-                assert_eq!(cycle.join(now, 4), now);
-            }
-        }
-    }
-
-    /// The second case is idle sessions that sync once a minute.
-    #[test]
-    fn node_stays_busy_while_its_load_lasts() {
-        for (accounts, per_second) in [(256, 40), (1_000, 17)] {
-            let mut cycle = Pacer::default();
-            for (now, account) in requests(accounts, per_second) {
-                cycle.count(now, account);
-                assert!(now.0 < BUSY_MS || cycle.is_busy(now), "{now:?}");
-            }
-            assert!(!cycle.is_busy(Moment(60_000 + BUSY_MS)));
-        }
-    }
-
-    #[test]
-    fn many_databases_take_turns_with_one_batch_per_cycle() {
-        let mut cycle = Pacer::default();
-        let mut batches = BTreeMap::<Moment, BTreeSet<u64>>::new();
-        for (now, account) in requests(256, 900) {
-            cycle.count(now, account);
-            let database = placement::hash(format!("db-{}", account % 64).as_bytes());
-            assert_eq!(cycle.turn(now, TOGETHER_MAX, database), None);
-            if let Some(start) = cycle.turn(now, 64, database) {
-                assert!(now <= start && start.since_ms(now) < LENGTH_MAX_MS);
-                batches.entry(start).or_default().insert(database);
-            }
-        }
-        let sizes = batches.range(Moment(10_000)..Moment(50_000));
-        let sizes: Vec<usize> = sizes.map(|(_, databases)| databases.len()).collect();
-        assert!(
-            (39 * 64..=40 * 64).contains(&sizes.iter().sum::<usize>()),
-            "{sizes:?}"
-        );
-        assert!(sizes.iter().all(|&size| size <= TOGETHER_MAX), "{sizes:?}");
-        assert_eq!(cycle.turn(Moment(60_000 + BUSY_MS), 64, 1), None);
-    }
-
-    #[test]
-    fn batches_per_second_do_not_grow_with_the_databases() {
-        for (databases, length_ms) in [(1, 50), (4, 500), (16, 1_000), (64, 1_000)] {
-            let mut cycle = Pacer::default();
-            let mut starts = BTreeSet::new();
-            for (now, account) in requests(256, 400) {
-                cycle.count(now, account);
-                let start = cycle.join(now, databases);
-                assert!(start.since_ms(now) <= length_ms);
-                starts.insert(start);
-            }
-            let batches = starts.range(Moment(10_000)..Moment(50_000)).count() * databases;
-            assert!(batches <= 40 * databases.max(20), "{batches} with {databases}");
-        }
     }
 }

@@ -215,13 +215,11 @@ fn runtime(
     let submitted_bytes_max = config.limits.submitted_bytes_per_node_max as usize;
     let (engine, inputs) = engine::channel(engine_shards(&config), submitted_bytes_max);
     let (streams, stream_inputs) = streams::channel(links.clone(), &config.limits);
-    let loaded = Arc::clone(&databases);
-    let is_busy = Arc::new(move || loaded.pacer.is_busy());
     let peers = Peers::new(
         links.clone(),
         engine.clone(),
         Arc::clone(&metrics),
-        is_busy,
+        Arc::clone(&databases.pacer),
         &config.limits,
     );
     let schemes = id_schemes(&config, migration::login_names_key(databases.store()));

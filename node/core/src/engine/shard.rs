@@ -10,6 +10,7 @@ use crate::delivery::{self, Delivery};
 use crate::home::{self, Home, RequestId};
 use crate::id::{NodeName, Tenure};
 use crate::map::PartitionMap;
+use crate::pacer;
 use crate::presence::{Owner, OwnerEvent, Registrar, RegistrarEvent};
 use crate::submit::{self, Submitter};
 use crate::time::{Moment, earliest};
@@ -73,8 +74,8 @@ impl Shard {
         count: usize,
         config: &Config,
         name: &NodeName,
-        view: &Arc<View>,
-        map: &Arc<PartitionMap>,
+        (view, map): (&Arc<View>, &Arc<PartitionMap>),
+        pacer: &pacer::Handle,
         now: Moment,
         seed: u64,
     ) -> Vec<Self> {
@@ -89,10 +90,6 @@ impl Shard {
             max_conversations: share(config.home.max_conversations),
             max_room_members_held: share(config.home.max_room_members_held),
             in_flight_per_server: share(config.home.in_flight_per_server).max(IN_FLIGHT_PER_SERVER_MIN),
-            pacing: home::PacingConfig {
-                busy_conversations: share(config.home.pacing.busy_conversations),
-                ..config.home.pacing
-            },
             ..config.home
         };
         let mut delivery = config.delivery;
@@ -103,7 +100,7 @@ impl Shard {
             count: count as u64,
             name: name.clone(),
             lanes: Submitter::new(config.lanes, view.clone(), map.clone()),
-            home: Home::new(home, name.clone(), view.clone(), map.clone()),
+            home: Home::new(home, name.clone(), view.clone(), map.clone(), pacer.clone()),
             delivery: Delivery::new(delivery, name.clone(), view.clone()),
             registrar: (index == 0).then(|| Registrar::new(config.presence, name.clone(), view.clone(), now)),
             shared: shared.clone(),

@@ -28,7 +28,17 @@ impl Rig {
         let databases = [(DatabaseName::new("d0").unwrap(), HomePlacement::PerConversation)];
         let map = Arc::new(PartitionMap::even(&databases).unwrap());
         let now = Moment(0);
-        let shards = |name, count| Shard::all(count, &config, &node(name), &view(&NODES), &map, now, 7);
+        let shards = |name, count| {
+            Shard::all(
+                count,
+                &config,
+                &node(name),
+                (&view(&NODES), &map),
+                &Default::default(),
+                now,
+                7,
+            )
+        };
         let nodes = [shards("n0", 3), shards("n1", 2)];
         let mut rig = Self {
             nodes,

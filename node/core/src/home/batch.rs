@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use crate::backoff::Backoff;
 use crate::home::Config;
-use crate::home::pacing::Pacing;
 use crate::id::{ConversationId, DatabaseName};
 use crate::map::HomePlacement;
+use crate::pacer::Rate;
 use crate::time::Moment;
 
 /// The maximum number of conversations in one load.
@@ -22,7 +22,8 @@ pub(super) struct Database {
     pub(super) in_flight: usize,
     /// When the newest transaction was started.
     pub(super) started: Moment,
-    pub(super) pacing: Pacing,
+    /// Its share of the conversations that the pacer counts.
+    pub(super) load: Rate,
     pub(super) to_load: VecDeque<ConversationId>,
     pub(super) loading: bool,
     /// Consecutive failed transactions or loads.
@@ -43,13 +44,13 @@ impl Database {
     }
 
     /// Returns the earliest start of another transaction, or `None` at the concurrency limit.
-    pub(super) fn may_start(&self, limit: usize, interval_ms: u64, config: &Config) -> Option<Moment> {
+    pub(super) fn may_start(&self, limit: usize, tick_ms: u64, config: &Config) -> Option<Moment> {
         if self.in_flight >= limit {
             None
         } else if self.ready.len() >= config.ready_for_another {
             Some(Moment(0))
         } else if self.in_flight == 0 {
-            Some(self.started.plus_ms(interval_ms))
+            Some(self.started.plus_ms(tick_ms))
         } else {
             Some(self.started.plus_ms(config.another_after_ms))
         }

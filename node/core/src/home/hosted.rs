@@ -7,6 +7,7 @@ use crate::conversation::Submission;
 use crate::home::RequestId;
 use crate::home::members::Members;
 use crate::id::{NodeName, SessionId, Tenure, Version};
+use crate::pacer::IDLE_MIN_MS;
 use crate::submit::{LaneId, LaneStamp};
 use crate::time::Moment;
 
@@ -65,8 +66,8 @@ pub(super) struct Hosted {
     /// The earliest retry after a fence's refusal.
     pub(super) not_before: Moment,
     pub(super) last_used: Moment,
-    /// When it was last put into a transaction.
-    pub(super) last_taken: Option<Moment>,
+    /// When its last transaction was committed.
+    pub(super) last_commit: Option<Moment>,
     /// Whether it is in its database's `ready` list.
     pub(super) listed: bool,
 }
@@ -87,7 +88,7 @@ impl Hosted {
             failures: 0,
             not_before: Moment(0),
             last_used: now,
-            last_taken: None,
+            last_commit: None,
             listed: false,
         }
     }
@@ -121,6 +122,13 @@ impl Hosted {
             && self.queue.is_empty()
             && self.waiting.is_empty()
             && matches!(self.stage, Stage::Active { .. })
+    }
+
+    /// Returns whether a message that arrives now cannot have waited for the echo of an earlier one.
+    pub(super) fn has_paused(&self, now: Moment) -> bool {
+        self.running.is_none()
+            && self.queue.is_empty()
+            && self.last_commit.is_none_or(|at| now.since_ms(at) >= IDLE_MIN_MS)
     }
 
     /// Moves the submissions in flight back to the front of the queue.

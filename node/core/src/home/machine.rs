@@ -15,6 +15,7 @@ use crate::home::{Config, Effect, Event, RequestId};
 use crate::homes::Homes;
 use crate::id::{ConversationId, DatabaseName, NodeName, Tenure};
 use crate::map::PartitionMap;
+use crate::pacer;
 use crate::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
 use crate::time::{Moment, earliest};
 use crate::view::View;
@@ -30,6 +31,7 @@ pub struct Home {
     view: Arc<View>,
     map: Arc<PartitionMap>,
     homes: Homes,
+    pacer: pacer::Handle,
     hosted: BTreeMap<ConversationId, Hosted>,
     databases: BTreeMap<DatabaseName, Database>,
     batches: BTreeMap<RequestId, Running>,
@@ -50,13 +52,20 @@ pub struct Home {
 impl Home {
     /// Creates an empty home on the node `name`.
     #[must_use]
-    pub fn new(config: Config, name: NodeName, view: Arc<View>, map: Arc<PartitionMap>) -> Self {
+    pub fn new(
+        config: Config,
+        name: NodeName,
+        view: Arc<View>,
+        map: Arc<PartitionMap>,
+        pacer: pacer::Handle,
+    ) -> Self {
         Self {
             config,
             name,
             homes: Homes::new(&map, &view),
             view,
             map,
+            pacer,
             hosted: BTreeMap::new(),
             databases: BTreeMap::new(),
             batches: BTreeMap::new(),
@@ -205,8 +214,12 @@ impl Home {
             lane.next_index = lane.next_index.wrapping_add(1);
         }
         hosted.last_used = now;
+        let has_paused = hosted.has_paused(now);
         hosted.queue.push_back(queued);
         self.queued += 1;
+        if has_paused {
+            self.count_load(now, conversation);
+        }
         self.list_ready(conversation);
     }
 

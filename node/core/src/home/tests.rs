@@ -14,6 +14,7 @@ use crate::conversation::{
 use crate::fixture::{account, commit, node, view};
 use crate::id::{ContentHash, DeviceClass, MessageKey, RoomId, SessionId};
 use crate::map::HomePlacement;
+use crate::pacer::Handle;
 use crate::placement::direct_conversation;
 use crate::time::Moment;
 
@@ -55,7 +56,7 @@ struct Rig {
 impl Rig {
     fn new(config: Config, homes: HomePlacement) -> Self {
         Self {
-            home: Home::new(config, node("n0"), view(&["n0"]), map(homes)),
+            home: Home::new(config, node("n0"), view(&["n0"]), map(homes), Handle::default()),
             now: 0,
         }
     }

@@ -106,7 +106,7 @@ impl Databases {
 
     /// Returns whether the node saves cursors less often because of its load.
     pub fn is_busy_with_cursors(&self, now: Moment) -> bool {
-        self.cursor_load.is_busy(now)
+        self.pacer.handle().lock().is_busy_with_cursors(now)
     }
 
     /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at
@@ -216,7 +216,10 @@ impl Databases {
             notify(&job.mailbox, event);
         }
         let now = crate::clock::now();
-        self.cursor_load.record(now, moved.len(), self.count());
+        self.pacer
+            .handle()
+            .lock()
+            .count_cursors(now, moved.len(), self.count());
         let delay = self
             .is_busy_with_cursors(now)
             .then(|| BUSY_PERIOD - self.gather(false));

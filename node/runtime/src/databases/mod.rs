@@ -21,7 +21,6 @@ mod bulk_space;
 mod caching;
 mod call;
 mod changes;
-mod cursor_load;
 mod cursors;
 mod declared;
 mod deletion;
@@ -157,7 +156,6 @@ pub struct Databases {
     pub pacer: Arc<SharedPacer>,
     pub(crate) index: parking_lot::RwLock<Index>,
     bulk_space: bulk_space::BulkSpace,
-    cursor_load: cursor_load::CursorLoad,
     declared: Declared,
     expected: map::expected::Expected,
     agreement: agreement::Agreement,
@@ -244,7 +242,6 @@ impl Databases {
             remote_storage: RemoteStorage::default(),
             pacer: Arc::default(),
             bulk_space: bulk_space::BulkSpace::default(),
-            cursor_load: cursor_load::CursorLoad::default(),
             declared: Declared::default(),
             expected: map::expected::Expected::default(),
             agreement: agreement::Agreement::default(),

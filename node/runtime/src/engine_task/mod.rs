@@ -66,8 +66,8 @@ pub async fn run(engine: Engine, parts: Parts, Inputs(queues): Inputs) {
         count,
         &config(&parts),
         &parts.name,
-        &parts.view,
-        &parts.map,
+        (&parts.view, &parts.map),
+        parts.databases.pacer.handle(),
         now,
         seed,
     );
@@ -89,7 +89,7 @@ fn config(parts: &Parts) -> Config {
     let mut config = Config::default();
     config.lanes.max_pending_per_session = limits.submissions_per_session_max as usize;
     config.home.max_batch = limits.batch_messages_max as usize;
-    config.home.pacing.interval_max_ms = limits.batch_interval_millis_max.into();
+    config.home.tick.max_ms = limits.batch_interval_millis_max.into();
     config.home.max_queue = limits.home_queue_max as usize;
     config.home.max_conversations = limits.home_conversations_max as usize;
     config.home.max_room_members_held = limits.home_room_members_max as usize;

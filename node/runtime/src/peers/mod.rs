@@ -14,13 +14,13 @@ mod lanes;
 mod send_tasks;
 mod stream;
 
-pub use batches::IsBusy;
 pub use caller::{caller, malformed};
 pub use exchange::LOOKUPS_MAX;
 
 use crate::backlog::Backlog;
 use crate::engine::{Engine, Input};
 use crate::metrics::Metrics;
+use crate::pacer::SharedPacer;
 use crate::session::{Outgoing, Recipients, Traces};
 use batches::Batches;
 use futures::StreamExt as _;
@@ -101,7 +101,7 @@ pub struct Peers {
     links: Links,
     engine: Engine,
     metrics: Arc<Metrics>,
-    is_busy: IsBusy,
+    pacer: Arc<SharedPacer>,
     /// Maximum queued bytes of transient frames per peer.
     relayed_bytes_max: usize,
     send_queues: Mutex<HashMap<NodeName, Arc<SendQueues>>>,
@@ -120,14 +120,14 @@ impl Peers {
         links: Links,
         engine: Engine,
         metrics: Arc<Metrics>,
-        is_busy: IsBusy,
+        pacer: Arc<SharedPacer>,
         limits: &tim_config::Limits,
     ) -> Self {
         Self {
             links,
             engine,
             metrics,
-            is_busy,
+            pacer,
             relayed_bytes_max: limits.stream_bytes_per_node_max as usize,
             send_queues: Mutex::default(),
             answers: Mutex::default(),
@@ -232,12 +232,12 @@ impl Peers {
         };
         tokio::spawn(lanes::carry(
             link.clone(),
-            Batches::new(lanes_queue, None, &self.is_busy),
+            Batches::new(lanes_queue, None, &self.pacer),
         ));
         let relayed = Arc::clone(&queues.relayed);
         tokio::spawn(send_tasks::carry_deliveries(
             link.clone(),
-            Batches::new(deliveries_queue, Some(hints_queue), &self.is_busy),
+            Batches::new(deliveries_queue, Some(hints_queue), &self.pacer),
             relayed,
         ));
         tokio::spawn(send_tasks::carry_replication(link.clone(), replication_queue));
@@ -387,7 +387,7 @@ impl Peers {
         let next = |mut batches: Batches<ToPeer>| async move {
             Some((streams::iter(batches.next().await?), batches))
         };
-        streams::unfold(Batches::new(queue, None, &self.is_busy), next)
+        streams::unfold(Batches::new(queue, None, &self.pacer), next)
             .flatten()
             .boxed()
     }

@@ -6,7 +6,6 @@ use crate::keyed_queues::KeyedQueues;
 use crate::session::{Outgoing, Recipients, Relayed};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Duration;
 use tim_core::delivery::goes_to_nodes;
 use tim_core::id::{AccountId, NodeName};
 use tim_core::placement;
@@ -14,8 +13,6 @@ use tim_core::placement;
 /// Up to this many nodes, a copy for each costs less than a lookup, because copies share their writes with
 /// other traffic.
 const SMALL_CLUSTER_NODES_MAX: usize = 8;
-/// The pause between a busy node's lookups at one peer.
-const LOOKUP_INTERVAL: Duration = Duration::from_millis(100);
 const LOOKUP_ACCOUNTS_MAX: usize = 8_192;
 
 /// The events that wait for a lookup, by presence primary.
@@ -63,6 +60,7 @@ impl Runtime {
 
     async fn look_up_and_relay(self: Arc<Self>, primary: NodeName) {
         while let Some(events) = self.shared_lookups.0.take(&primary) {
+            let next = self.databases.pacer.deferred_until();
             let accounts: HashSet<AccountId> = events
                 .iter()
                 .flat_map(|(accounts, _)| accounts)
@@ -76,8 +74,10 @@ impl Runtime {
                 let sessions = accounts.iter().filter_map(|account| found.get(account));
                 self.relay_outgoing(&sessions.flatten().cloned().collect(), &[], &event);
             }
-            if primary != self.name && self.databases.pacer.is_busy() {
-                tokio::time::sleep(LOOKUP_INTERVAL).await;
+            if primary != self.name
+                && let Some(next) = next
+            {
+                tokio::time::sleep_until(next).await;
             }
         }
     }

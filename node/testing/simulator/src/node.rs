@@ -102,7 +102,7 @@ impl World {
             config.home.ready_for_another = 1;
         }
         if self.options.has_load() {
-            config.home.pacing.busy_conversations = 1;
+            config.home.tick.load_factor = 50;
         }
         if self.options.caches_locations() {
             config.delivery.locations.busy_accounts = 0;
@@ -117,7 +117,15 @@ impl World {
         // Nodes differ in their number of shards, and a restart changes it.
         let count = 1 + (index + boot as usize) % 3;
         let seed = self.random.random();
-        let shards = Shard::all(count, &config, &self.names[index], &view, &self.map, now, seed);
+        let shards = Shard::all(
+            count,
+            &config,
+            &self.names[index],
+            (&view, &self.map),
+            &Default::default(),
+            now,
+            seed,
+        );
         let reader = Reader::with_mutations(self.options.core_mutations());
         self.later(0, Event::Tick { node: index, boot });
         Node {

@@ -167,7 +167,7 @@ impl Room {
 
     /// The syncs arrive one by one, and would each read the journals on an idle node.
     async fn syncs_share_cycles_that_an_interactive_request_does_not_wait_for(&mut self, admin_port: u16) {
-        const CYCLE: Duration = Duration::from_millis(200);
+        const CYCLE: Duration = Duration::from_millis(400);
         let mut lists = join_all(
             self.members
                 .iter_mut()
@@ -201,7 +201,7 @@ impl Room {
             }
             took.push(began.elapsed());
         }
-        assert!(took[0] >= 4 * CYCLE && took[1] < 3 * CYCLE, "{took:?}");
+        assert!(took[0] >= 4 * CYCLE && took[1] < 3 * CYCLE / 2, "{took:?}");
     }
 
     /// The node has cached the members for the earlier events.

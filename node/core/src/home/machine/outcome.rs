@@ -111,16 +111,16 @@ impl Home {
         if let Some(database) = self.databases.get_mut(&batch.database) {
             database.in_flight = database.in_flight.saturating_sub(1);
             match &result {
-                BatchResult::Committed(_) => {
-                    database.succeeded();
-                    database.pacing.committed(now.since_ms(database.started));
-                }
+                BatchResult::Committed(_) => database.succeeded(),
                 BatchResult::Failed | BatchResult::Unknown => database.failed(now, &self.config),
             }
         }
         match result {
             BatchResult::Committed(outcomes) => {
                 for (conversation, outcome) in batch.conversations.into_iter().zip(outcomes) {
+                    if let Some(hosted) = self.hosted.get_mut(&conversation) {
+                        hosted.last_commit = Some(now);
+                    }
                     self.conversation_done(now, conversation, outcome, effects);
                 }
             }

@@ -11,7 +11,25 @@ use crate::id::{ConversationId, DatabaseName};
 use crate::map::HomePlacement;
 use crate::time::{Moment, earliest};
 
+/// A direct message passes the sender's node, its home and the recipient's node.
+const NODES_PER_MESSAGE: usize = 3;
+
 impl Home {
+    /// Reports a conversation to the pacer. Homes on database servers are spread evenly, so it also stands
+    /// for those that pass this node on their way to and from other homes.
+    pub(super) fn count_load(&mut self, now: Moment, conversation: ConversationId) {
+        let range = self.map.range_of_id(&conversation.0);
+        let nodes = match range.homes {
+            HomePlacement::PerDatabase => 1,
+            HomePlacement::PerConversation => self.view.nodes().len().min(NODES_PER_MESSAGE),
+        };
+        let load = self.config.tick.load_factor;
+        self.pacer.lock().count_conversations(now, load * nodes as u64);
+        if let Some(database) = self.databases.get_mut(&range.database) {
+            database.load.add(now, load);
+        }
+    }
+
     /// Starts every load and transaction that may start now.
     pub(super) fn pump(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let names: Vec<DatabaseName> = self
@@ -91,14 +109,15 @@ impl Home {
             .get(name)
             .filter(|database| !database.ready.is_empty())
             .and_then(|database| {
-                let writers = self.homes.writers(name);
-                let nodes = self.view.nodes().len();
-                let interval_ms =
-                    database
-                        .pacing
-                        .interval_ms(now, (homes, writers), nodes, &self.config.pacing);
                 let is_large = self.queued >= self.config.max_batch / 4;
-                database.may_start(limit, if is_large { 0 } else { interval_ms }, &self.config)
+                let tick_ms = if is_large {
+                    0
+                } else {
+                    self.pacer
+                        .lock()
+                        .tick_ms(now, &database.load, self.config.tick.max_ms)
+                };
+                database.may_start(limit, tick_ms, &self.config)
             })
         else {
             return false;
@@ -134,11 +153,6 @@ impl Home {
         if let Some(database) = self.databases.get_mut(name) {
             database.in_flight += 1;
             database.started = now;
-            for batch in &batches {
-                if let Some(hosted) = self.hosted.get_mut(&batch.conversation) {
-                    database.pacing.count(now, hosted.last_taken.replace(now));
-                }
-            }
         }
         effects.push(Effect::RunBatch {
             request,

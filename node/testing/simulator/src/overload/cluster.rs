@@ -80,7 +80,7 @@ impl Cluster {
         let database = (DatabaseName::new("d0").unwrap(), HomePlacement::PerConversation);
         let map = Arc::new(PartitionMap::even(&[database]).unwrap());
         let nodes = names.iter().zip(views).map(|(name, view)| Node {
-            shard: Shard::all(1, config, name, view, &map, Moment(0), 0).remove(0),
+            shard: Shard::all(1, config, name, (view, &map), &Default::default(), Moment(0), 0).remove(0),
             tasks: VecDeque::new(),
             busy_until: 0,
             wakes_at: None,

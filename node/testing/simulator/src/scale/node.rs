@@ -8,7 +8,7 @@ use tim_core::dispatch::{Dispatcher, Posts, TICK_MS};
 use tim_core::engine::{self, Effect, Input, Shard};
 use tim_core::id::{ConversationId, DatabaseName, DeviceClass, Generation, SessionId};
 use tim_core::journal::{CacheVersion, Index, Kind, Reader, Update};
-use tim_core::pacer::Pacer;
+use tim_core::pacer;
 use tim_core::placement;
 use tim_core::presence::{Registration, SessionEntry};
 use tim_core::session::{self, Session};
@@ -25,7 +25,7 @@ pub(super) enum Event {
     Engine(Box<Input>),
     Session(SessionId, Box<session::Event>),
     Tick,
-    Pacer,
+    Cycle,
     End,
 }
 
@@ -41,7 +41,7 @@ pub(super) struct Node {
     /// Each with the time of its next poll.
     readers: BTreeMap<DatabaseName, (Reader, u64)>,
     index: Index,
-    cycle: Pacer,
+    pacer: pacer::Handle,
     /// The deliveries whose requests wait for the cycle.
     waiting: Vec<(SessionId, ConversationId)>,
 }
@@ -52,6 +52,7 @@ impl Cluster {
         let now = Moment(self.now);
         let seed = self.random.random();
         let databases = self.map.databases().into_iter();
+        let pacer = pacer::Handle::default();
         Node {
             is_down: false,
             frozen_until: 0,
@@ -60,8 +61,8 @@ impl Cluster {
                 1,
                 &config,
                 &self.names[node],
-                &self.views[0],
-                &self.map,
+                (&self.views[0], &self.map),
+                &pacer,
                 now,
                 seed,
             )
@@ -73,7 +74,7 @@ impl Cluster {
                 .map(|name| (name.clone(), (Reader::default(), 0)))
                 .collect(),
             index: Index::new(Arc::clone(&self.map)),
-            cycle: Pacer::default(),
+            pacer,
             waiting: Vec::new(),
         }
     }
@@ -116,7 +117,7 @@ impl Cluster {
             Event::Engine(input) => self.engine_input(node, *input),
             Event::Session(session, event) => self.session_event(node, session, *event),
             Event::Tick => self.tick(node),
-            Event::Pacer => self.run_cycle(node),
+            Event::Cycle => self.run_cycle(node),
             Event::End => {}
         }
     }
@@ -296,11 +297,11 @@ impl Cluster {
     fn join_cycle(&mut self, node: usize, session: SessionId, conversation: ConversationId) {
         let now = Moment(self.now);
         let held = &mut self.nodes[node];
-        held.cycle.count(now, session.0);
+        held.pacer.lock().count(now, session.0);
         held.waiting.push((session, conversation));
         if held.waiting.len() == 1 {
-            let start = held.cycle.join(now, held.readers.len());
-            self.later(start.since_ms(now), node, Event::Pacer);
+            let start = held.pacer.lock().join(now, held.readers.len());
+            self.later(start.since_ms(now), node, Event::Cycle);
         }
     }
 

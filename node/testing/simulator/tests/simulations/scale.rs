@@ -1,5 +1,5 @@
-//! A message costs the same in a larger cluster, and a fault costs its own share. `--nocapture` prints the
-//! counts.
+//! A message costs the same in a larger cluster, except for each database's cycle, and a fault costs its own
+//! share. `--nocapture` prints the counts.
 
 #![allow(clippy::print_stdout, reason = "the counts are for the manual")]
 
@@ -78,9 +78,12 @@ fn messages_and_faults_cost_no_more_at_16_and_64_nodes_than_at_4() {
         check_faults(&mut cluster, nodes);
         cost
     });
-    for [items, calls] in costs {
+    for (databases, [items, calls]) in [1_u64, 4, 16].into_iter().zip(costs) {
+        // The cycle grows at most to four times its length. Beyond that, a database costs each node up to
+        // five calls a second: a poll, and the four of a cycle.
+        let cycles = (5 * databases.saturating_sub(4)) as f64 / BUSY as f64;
         assert!(
-            items <= 1.35 * costs[0][0] && calls <= 1.35 * costs[0][1],
+            items <= 1.35 * costs[0][0] && calls <= 1.35 * costs[0][1] + cycles,
             "{costs:?}"
         );
     }
