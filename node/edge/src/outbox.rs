@@ -11,7 +11,12 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use tim_node_runtime::listener::Output;
 use tim_node_runtime::session::CloseReason;
+use tim_node_runtime::spare::{self, Spares};
 use tim_wire::frame::FLAG;
+
+thread_local! {
+    static QUEUES: Spares<VecDeque<Bytes>> = const { Spares::new(Vec::new()) };
+}
 
 /// The frames to write, and whether the connection closes afterwards.
 #[derive(Debug)]
@@ -52,6 +57,7 @@ impl Outbox {
     pub(crate) fn push(&mut self, frame: Bytes) {
         self.waiting_bytes += frame.len();
         self.largest_bytes = self.largest_bytes.max(frame.len());
+        self.reserve(1);
         self.frames.push_back(frame);
         if self.waiting_bytes > self.limit_bytes + self.largest_bytes {
             self.close(CloseReason::TooSlow);
@@ -65,6 +71,9 @@ impl Outbox {
 
     /// Makes room for the frames of a batch.
     pub(crate) fn reserve(&mut self, frames: usize) {
+        if self.frames.capacity() == 0 {
+            self.frames = spare::take(&QUEUES);
+        }
         self.frames.reserve(frames);
     }
 
@@ -106,14 +115,15 @@ impl Outbox {
         self.in_hand_bytes += frame.len();
         if self.frames.is_empty() {
             // An idle connection keeps no buffer.
-            self.frames = VecDeque::new();
+            let bytes = self.frames.capacity() * size_of::<Bytes>();
+            spare::put(&QUEUES, std::mem::take(&mut self.frames), bytes);
             self.largest_bytes = 0;
         }
         Some(frame)
     }
 
     /// Dequeues the frames of one write.
-    pub(crate) fn pop_output(&mut self) -> Output {
+    pub(crate) fn pop_output(&mut self) -> Box<Output> {
         let unstored = self.unstored.as_deref().map_or(0, TransientQueue::count);
         let bytes = self.waiting_bytes + self.unstored_bytes();
         let mut output = Output::for_queue(self.frames.len() + unstored, bytes);

@@ -34,6 +34,7 @@ mod runtime;
 pub mod sampled;
 pub mod session;
 pub mod slow_deliveries;
+pub mod spare;
 pub mod streams;
 pub mod supervisor;
 pub mod suspicions;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use std::task::{Context, Poll};
 use tim_core::session::Event;
 use tim_node_runtime::clock;
-use tim_node_runtime::session::{CloseReason, Input};
+use tim_node_runtime::session::{CloseReason, Input, Mailbox};
 use tim_wire::ClientFrame;
 use tokio::sync::oneshot;
 
@@ -38,9 +38,7 @@ impl Connection {
         if self.live.is_none() {
             return self.inputs_before_login(&inputs);
         }
-        for input in inputs {
-            self.input(input);
-        }
+        Mailbox::consume(inputs, |input| self.input(input));
     }
 
     /// Only a drain posts here. Mailbox requests are safe to repeat, so [`Input::Settle`] is dropped, which

@@ -5,9 +5,14 @@ use std::collections::VecDeque;
 use std::time::SystemTime;
 use tim_core::conversation::Entry;
 use tim_core::id::MessageKey;
+use tim_node_runtime::spare::{self, Spares};
 use tim_telemetry::slow::{self, Delivery, Stage};
 use tim_telemetry::{Kind, Span, TraceContext, attribute, names};
 use tokio::time::Instant;
+
+thread_local! {
+    static BUFFERS: Spares<Box<UnderWay>> = const { Spares::new(Vec::new()) };
+}
 
 /// A delivery that waits for its confirmation.
 #[derive(Debug)]
@@ -53,10 +58,14 @@ struct UnderWay {
 }
 
 impl Deliveries {
+    fn under_way(&mut self) -> &mut UnderWay {
+        self.0.get_or_insert_with(|| spare::take(&BUFFERS))
+    }
+
     /// Records the arrival of a sampled message. The list is bounded, because an entry may never be sent.
     #[allow(clippy::disallowed_methods, reason = "spans carry the real time")]
     pub(super) fn arrived(&mut self, edge: &Edge, key: MessageKey, context: TraceContext) {
-        let traces = &mut self.0.get_or_insert_default().traces;
+        let traces = &mut self.under_way().traces;
         if traces.len() < edge.session_config.max_unconfirmed {
             traces.push((key, context, SystemTime::now()));
         }
@@ -64,13 +73,13 @@ impl Deliveries {
 
     /// Makes room for the deliveries of a batch.
     pub(super) fn reserve(&mut self, count: usize) {
-        self.0.get_or_insert_default().in_flight.reserve(count);
+        self.under_way().in_flight.reserve(count);
     }
 
     /// Records that a frame was sent under `sync_id`.
     pub(super) fn sent(&mut self, edge: &Edge, sync_id: u32, entry: &Entry, now: Instant) {
         let key = entry.key;
-        let UnderWay { in_flight, traces } = &mut **self.0.get_or_insert_default();
+        let UnderWay { in_flight, traces } = self.under_way();
         let span = match traces.iter().position(|(traced, ..)| *traced == key) {
             None => Span::none(),
             Some(place) => {
@@ -126,8 +135,13 @@ impl Deliveries {
         if count > 0 {
             metrics.delivered.add(count, &[]);
         }
-        if under_way.in_flight.is_empty() && under_way.traces.is_empty() {
-            self.0 = None;
+        if under_way.in_flight.is_empty()
+            && under_way.traces.is_empty()
+            && let Some(mut empty) = self.0.take()
+        {
+            empty.traces = Vec::new();
+            let bytes = empty.in_flight.capacity() * size_of::<InFlight>();
+            spare::put(&BUFFERS, empty, bytes);
         }
     }
 }

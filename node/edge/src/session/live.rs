@@ -21,6 +21,7 @@ use tim_node_runtime::session::{
     CloseReason, Envelope, Hint, Input, Mailbox, RecentSenders, Relayed, Requester, Routes, Sender,
     SharedMeter, Traces, Typed,
 };
+use tim_node_runtime::spare::{self, Spares};
 use tim_node_service::{LocalStore, Principal};
 use tim_wire::extension::login::{BATCHED_READS, EXTENSIONS, GAPS};
 use tim_wire::{ClientFrame, Command, Encoding, TimAck};
@@ -28,6 +29,10 @@ use tokio::sync::oneshot;
 
 /// After a rewind, this many sessions per millisecond read their cursors again.
 const SEARCHES_PER_MS: u64 = 10;
+
+thread_local! {
+    static EFFECTS: Spares<Vec<Effect>> = const { Spares::new(Vec::new()) };
+}
 
 /// A logged-in session; lives in its connection's task.
 #[derive(Debug)]
@@ -390,10 +395,10 @@ impl Live {
         let edge = batch.edge;
         let oldest = self.core.oldest_unconfirmed();
         self.follow_rewind(batch);
-        let mut effects = match &first {
-            Event::Pushed { entries, .. } => Vec::with_capacity(entries.len()),
-            _ => Vec::new(),
-        };
+        let mut effects = spare::take(&EFFECTS);
+        if let Event::Pushed { entries, .. } = &first {
+            effects.reserve(entries.len());
+        }
         // Events that an effect causes are handled after all effects, so that their output comes later.
         let mut following = Vec::new();
         let mut confirmations = confirmed.iter().copied().map(Event::Confirmed);
@@ -413,6 +418,8 @@ impl Live {
             }
             next = following.pop().or_else(|| confirmations.next());
         }
+        let bytes = effects.capacity() * size_of::<Effect>();
+        spare::put(&EFFECTS, effects, bytes);
         if self.core.oldest_unconfirmed() != oldest {
             edge.runtime
                 .metrics

@@ -5,10 +5,9 @@
 //! rest stays in the socket), and keeps large frames out of those buffers. Outgoing
 //! messages bypass the library, except its control frames.
 
-use super::output::{Output, Unwritten};
+use super::output::Output;
 use super::parts::Parts;
 use super::read_ahead::ReadAhead;
-use bytes::Buf as _;
 use parking_lot::Mutex;
 use std::io;
 use std::pin::Pin;
@@ -31,7 +30,7 @@ pub struct Flow {
     /// Whether the socket has accepted bytes since [`Self::forget_progress`].
     has_written: AtomicBool,
     /// It is written before any further output of the library.
-    output: Mutex<Option<Box<Unwritten>>>,
+    output: Mutex<Option<Box<Output>>>,
     /// Kept here, because the flow lives for as long as the socket, whichever protocol has it.
     _socket_permit: Option<OwnedSemaphorePermit>,
 }
@@ -99,8 +98,8 @@ impl Flow {
 
     /// Queues messages. Earlier output must have been flushed. The next flush sends them, and later writes
     /// wait for that.
-    pub fn send(&self, output: Output) {
-        *self.output.lock() = Some(Box::new(output.into_unwritten()));
+    pub fn send(&self, output: Box<Output>) {
+        *self.output.lock() = Some(output);
     }
 
     /// Resets [`Self::has_progressed`].
@@ -120,9 +119,7 @@ impl Flow {
     /// Returns whether a large frame is still being written.
     pub fn is_sending(&self) -> bool {
         let output = self.output.lock();
-        output
-            .as_ref()
-            .is_some_and(|output| !output.last_ref().is_empty())
+        output.as_ref().is_some_and(|output| output.has_large_frame())
     }
 }
 
@@ -263,14 +260,14 @@ impl<S: AsyncWrite + Unpin> Watched<S> {
     fn poll_output(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut output = self.flow.output.lock();
         while let Some(rest) = output.as_mut() {
-            let written = ready!(Pin::new(&mut self.socket).poll_write(context, rest.chunk()))?;
+            let written = ready!(Pin::new(&mut self.socket).poll_write(context, rest.unwritten()))?;
             if written == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
             self.flow.note_written();
             rest.advance(written);
-            if !rest.has_remaining() {
-                *output = None;
+            if let Some(done) = output.take_if(|rest| rest.unwritten().is_empty()) {
+                done.recycle();
             }
         }
         Poll::Ready(Ok(()))

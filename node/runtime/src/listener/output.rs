@@ -1,8 +1,7 @@
 //! Outgoing WebSocket messages that share a write.
 
-use bytes::buf::Chain;
+use crate::spare::{self, Spares};
 use bytes::{Buf as _, BufMut as _, Bytes};
-use std::io::Cursor;
 
 /// A larger frame is not copied, and has a write of its own.
 const LARGE_BYTES: usize = 4 << 10;
@@ -16,23 +15,26 @@ const PING: u8 = 0x89;
 const LENGTH_OF_TWO_BYTES: u8 = 126;
 const LENGTH_OF_EIGHT_BYTES: u8 = 127;
 
-/// What is left to write of an [`Output`].
-pub(super) type Unwritten = Chain<Cursor<Vec<u8>>, Bytes>;
+thread_local! {
+    static OUTPUTS: Spares<Box<Output>> = const { Spares::new(Vec::new()) };
+}
 
 /// Either small messages, or a large one.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct Output {
     copied: Vec<u8>,
+    /// The bytes of `copied` that have been written.
+    written: usize,
     large: Bytes,
 }
 
 impl Output {
     /// Allocates for as many of the queued frames as a write takes.
-    pub fn for_queue(frames: usize, bytes: usize) -> Self {
-        Self {
-            copied: Vec::with_capacity(BATCH_BYTES.min(bytes + frames * SMALL_HEADER_BYTES_MAX)),
-            large: Bytes::new(),
-        }
+    pub fn for_queue(frames: usize, bytes: usize) -> Box<Self> {
+        let mut output = spare::take(&OUTPUTS);
+        let bytes = BATCH_BYTES.min(bytes + frames * SMALL_HEADER_BYTES_MAX);
+        output.copied.reserve_exact(bytes);
+        output
     }
 
     /// Returns whether a frame of this length can be added.
@@ -73,8 +75,34 @@ impl Output {
         }
     }
 
-    pub(super) fn into_unwritten(self) -> Unwritten {
-        Cursor::new(self.copied).chain(self.large)
+    /// Returns the bytes to write next. It is empty once all are written.
+    pub(super) fn unwritten(&self) -> &[u8] {
+        match &self.copied[self.written..] {
+            [] => &self.large[..],
+            rest => rest,
+        }
+    }
+
+    /// Records that the first `bytes` of [`Self::unwritten`] have been written.
+    pub(super) fn advance(&mut self, bytes: usize) {
+        if self.written < self.copied.len() {
+            self.written += bytes;
+        } else {
+            self.large.advance(bytes);
+        }
+    }
+
+    pub(super) fn has_large_frame(&self) -> bool {
+        !self.large.is_empty()
+    }
+
+    /// Leaves the buffer to this thread's next write.
+    pub(super) fn recycle(mut self: Box<Self>) {
+        self.copied.clear();
+        self.written = 0;
+        self.large = Bytes::new();
+        let bytes = self.copied.capacity();
+        spare::put(&OUTPUTS, self, bytes);
     }
 }
 
@@ -84,9 +112,14 @@ mod tests {
     use tokio_tungstenite::tungstenite::protocol::frame::Frame;
     use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 
-    fn written(output: Output) -> Bytes {
-        let mut unwritten = output.into_unwritten();
-        unwritten.copy_to_bytes(unwritten.remaining())
+    fn written(mut output: Box<Output>) -> Vec<u8> {
+        let mut written = Vec::new();
+        while let Some(byte) = output.unwritten().first() {
+            written.push(*byte);
+            output.advance(1);
+        }
+        output.recycle();
+        written
     }
 
     #[test]

@@ -3,9 +3,14 @@
 //! Only the session's own task receives from it, so a session's inputs are handled in one place and in order.
 
 use crate::session::Input;
+use crate::spare::{self, Spares};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
+
+thread_local! {
+    static BUFFERS: Spares<Vec<Input>> = const { Spares::new(Vec::new()) };
+}
 
 /// The inputs that wait for a session's task.
 #[derive(Debug, Default)]
@@ -24,6 +29,15 @@ struct Inner {
     is_due: bool,
 }
 
+impl Inner {
+    fn push(&mut self, input: Input) {
+        if self.inputs.capacity() == 0 {
+            self.inputs = spare::take(&BUFFERS);
+        }
+        self.inputs.push(input);
+    }
+}
+
 impl Mailbox {
     /// Posts an input, or returns it if the session has ended.
     pub fn post(&self, input: Input) -> Result<(), Input> {
@@ -31,7 +45,7 @@ impl Mailbox {
         if inner.closed {
             return Err(input);
         }
-        inner.inputs.push(input);
+        inner.push(input);
         inner.is_due = true;
         let waker = inner.waker.take();
         drop(inner);
@@ -47,7 +61,7 @@ impl Mailbox {
         if inner.closed {
             return Err(input);
         }
-        inner.inputs.push(input);
+        inner.push(input);
         Ok(inner.inputs.len() == 1)
     }
 
@@ -99,6 +113,13 @@ impl Mailbox {
             waker => *waker = Some(context.waker().clone()),
         }
         Poll::Pending
+    }
+
+    /// Passes taken inputs to `handle`, and leaves their buffer to a later post.
+    pub fn consume(mut inputs: Vec<Input>, handle: impl FnMut(Input)) {
+        inputs.drain(..).for_each(handle);
+        let bytes = inputs.capacity() * size_of::<Input>();
+        spare::put(&BUFFERS, inputs, bytes);
     }
 
     /// Returns whether the session has ended.
