@@ -216,7 +216,7 @@ impl Connection {
                 Wake::Gone => break,
                 Wake::Closed { returning } => {
                     // Like any client frame, it confirms the responses before it.
-                    if self.out.held_bytes() == 0 && !self.unflushed {
+                    if (self.out.held_bytes() == 0 || self.out.is_deferred()) && !self.unflushed {
                         self.seen(&[]);
                     }
                     // The protocol has no logout command: an unprompted close frame is the logout.

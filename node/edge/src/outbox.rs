@@ -9,10 +9,16 @@ use crate::receipt;
 use crate::transient_queue::{Lane, TransientQueue};
 use bytes::Bytes;
 use std::collections::VecDeque;
+use tim_core::time::Moment;
 use tim_node_runtime::listener::Output;
 use tim_node_runtime::session::CloseReason;
 use tim_node_runtime::spare::{self, Spares};
 use tim_wire::frame::FLAG;
+
+/// More bytes of responses are written at once.
+const DEFERRED_BYTES_MAX: usize = 1 << 10;
+/// A deferral begins at most this often, so that it costs a client that awaits each response little time.
+const DEFERRAL_INTERVAL_MS: u64 = 400;
 
 thread_local! {
     static QUEUES: Spares<VecDeque<Bytes>> = const { Spares::new(Vec::new()) };
@@ -33,6 +39,9 @@ pub(crate) struct Outbox {
     /// Boxed, because few clients have any. Never empty.
     unstored: Option<Box<TransientQueue>>,
     unstored_limit_bytes: usize,
+    /// All queued frames are responses that wait for another frame.
+    is_deferred: bool,
+    next_deferral: Moment,
     closing: Option<CloseReason>,
 }
 
@@ -48,6 +57,8 @@ impl Outbox {
             in_hand_bytes: 0,
             unstored: None,
             unstored_limit_bytes,
+            is_deferred: false,
+            next_deferral: Moment(0),
             closing: None,
         }
     }
@@ -55,6 +66,7 @@ impl Outbox {
     /// Queues a frame. Exceeding the limit closes the connection, which loses no stored message because it is
     /// redelivered.
     pub(crate) fn push(&mut self, frame: Bytes) {
+        self.end_deferral();
         self.waiting_bytes += frame.len();
         self.largest_bytes = self.largest_bytes.max(frame.len());
         self.reserve(1);
@@ -62,6 +74,27 @@ impl Outbox {
         if self.waiting_bytes > self.limit_bytes + self.largest_bytes {
             self.close(CloseReason::TooSlow);
         }
+    }
+
+    /// Queues a response that may wait to share a write with the next frame. A deferral begins only if
+    /// `schedule_end` returns true, having arranged a call of [`Self::end_deferral`].
+    pub(crate) fn push_deferred(&mut self, frame: Bytes, now: Moment, schedule_end: impl FnOnce() -> bool) {
+        let begins = self.next_bytes().is_none() && now >= self.next_deferral && schedule_end();
+        if begins {
+            self.next_deferral = now.plus_ms(DEFERRAL_INTERVAL_MS);
+        }
+        let may_wait = begins || self.is_deferred;
+        self.push(frame);
+        self.is_deferred = may_wait && self.waiting_bytes <= DEFERRED_BYTES_MAX;
+    }
+
+    pub(crate) fn end_deferral(&mut self) {
+        self.is_deferred = false;
+    }
+
+    /// Returns whether all queued frames wait for another one.
+    pub(crate) fn is_deferred(&self) -> bool {
+        self.is_deferred
     }
 
     /// Requests a receipt for all earlier frames, under `sync_id`.
@@ -93,6 +126,7 @@ impl Outbox {
     }
 
     fn push_unstored(&mut self, lane: Lane, frame: Bytes) -> u64 {
+        self.end_deferral();
         let unstored = self.unstored.get_or_insert_default();
         unstored.push(lane, frame, self.unstored_limit_bytes)
     }
@@ -207,6 +241,32 @@ mod tests {
         assert_eq!(outbox.closing(), Some(CloseReason::TooSlow));
         assert_eq!(std::iter::from_fn(|| outbox.pop()).count(), 3);
         assert!(!outbox.is_behind() && outbox.next_bytes().is_none());
+    }
+
+    #[test]
+    fn response_waits_for_the_next_frame_but_not_twice_in_a_row() {
+        let mut outbox = Outbox::new(10_000, 1_000);
+        let defers = |outbox: &mut Outbox, at_ms: u64, is_busy: bool| {
+            outbox.push_deferred("response".into(), Moment(at_ms), || is_busy);
+            outbox.is_deferred()
+        };
+        let written = |outbox: &mut Outbox| {
+            assert!(!outbox.is_deferred());
+            Vec::from_iter(std::iter::from_fn(|| outbox.pop()))
+        };
+        assert!(!defers(&mut outbox, 0, false));
+        assert!(!defers(&mut outbox, 0, true), "an earlier frame is due");
+        assert_eq!(written(&mut outbox).len(), 2);
+        assert!(defers(&mut outbox, 0, true) && defers(&mut outbox, 1, true));
+        outbox.push("message".into());
+        assert_eq!(written(&mut outbox), ["response", "response", "message"]);
+        assert!(!defers(&mut outbox, DEFERRAL_INTERVAL_MS - 1, true));
+        assert_eq!(written(&mut outbox).len(), 1);
+        assert!(defers(&mut outbox, DEFERRAL_INTERVAL_MS, true));
+        outbox.push_stream("piece".into());
+        assert_eq!(written(&mut outbox), ["response", "piece"]);
+        while defers(&mut outbox, 2 * DEFERRAL_INTERVAL_MS, true) {}
+        assert_eq!(written(&mut outbox).len(), DEFERRED_BYTES_MAX / 8 + 1);
     }
 
     #[test]

@@ -13,13 +13,13 @@ const BYTES_MAX: usize = 4 << 10;
 pub type Spares<T> = RefCell<Vec<T>>;
 
 /// Returns a spare buffer, or else a new one.
-pub fn take<T: Default>(spares: &'static LocalKey<Spares<T>>) -> T {
+pub fn take<T: Default + 'static>(spares: &'static LocalKey<Spares<T>>) -> T {
     let spare = spares.try_with(|spares| spares.borrow_mut().pop());
     spare.ok().flatten().unwrap_or_default()
 }
 
 /// Keeps an empty buffer that has allocated `bytes`, within the limits.
-pub fn put<T>(spares: &'static LocalKey<Spares<T>>, buffer: T, bytes: usize) {
+pub fn put<T: 'static>(spares: &'static LocalKey<Spares<T>>, buffer: T, bytes: usize) {
     // A thread that is ending has no spares.
     let _ = spares.try_with(|spares| {
         let mut spares = spares.borrow_mut();

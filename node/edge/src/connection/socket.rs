@@ -99,7 +99,7 @@ impl Connection {
             // The kernel has yet to send some of it, and the probe's ping is behind that.
             self.probe.waited_for_line(clock::now());
         }
-        while self.out.next_bytes().is_some() {
+        while self.out.next_bytes().is_some() && !self.out.is_deferred() {
             // The library may have written a part of a control frame.
             match socket.as_mut().poll_flush(context) {
                 Poll::Pending => {

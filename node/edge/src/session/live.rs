@@ -251,6 +251,7 @@ impl Live {
                 };
                 out.push(frames::ack(&ack, self.encoding));
             }
+            Input::Flush => out.end_deferral(),
             Input::Close(reason) => out.close(reason),
             // The connection handles these.
             Input::Outcome { .. }

@@ -67,6 +67,8 @@ pub enum Input {
     Relayed(Arc<Relayed>),
     /// An event that many sessions share.
     Hint(Arc<Hint>),
+    /// Write the deferred responses.
+    Flush,
     /// A frame of a virtual room that the session subscribes to.
     Stream { frame: Arc<StreamFrame>, form: Form },
     /// The session may not push to this virtual room, or the room does not exist.

@@ -100,7 +100,7 @@ impl SessionTable {
 
     /// Like [`Self::post`], but the session takes the input with its next one, or after 100 ms. The order is
     /// kept.
-    fn post_deferred(&self, session: SessionId, input: Input) -> Result<(), Input> {
+    pub fn post_deferred(&self, session: SessionId, input: Input) -> Result<(), Input> {
         let Some(mailbox) = self.mailbox(session) else {
             return Err(input);
         };

@@ -7,6 +7,7 @@ use crate::refusal::Refusal;
 use crate::session::frames;
 use bytes::Bytes;
 use std::sync::Arc;
+use tim_node_runtime::session::Input;
 use tim_node_service::accounts::Requester;
 use tim_node_service::policy::{Ordering, Policy, Route};
 use tim_node_service::{Error, messenger, tim};
@@ -167,11 +168,21 @@ impl Call {
     }
 
     fn respond(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
+        let now = connection.now().moment;
         let Some(live) = &connection.live else { return };
         let form = live.form();
+        let may_wait = result.is_ok() && matches!(self.policy.name, op::TYPING | op::READ);
         let frame = result.and_then(|response| frames::response(response, form));
         let frame = self.finish(&connection.edge, frame, form.encoding);
-        pieces::send(connection, [frame].into(), Box::new(|_| {}));
+        if may_wait && !connection.out.is_behind() {
+            let runtime = &connection.edge.runtime;
+            connection.out.push_deferred(frame, now, || {
+                runtime.databases.pacer.is_busy()
+                    && runtime.sessions.post_deferred(live.id, Input::Flush).is_ok()
+            });
+        } else {
+            pieces::send(connection, [frame].into(), Box::new(|_| {}));
+        }
     }
 
     /// Records the outcome in telemetry, and returns the frame of the response.
