@@ -3,13 +3,17 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
+use crate::support::messenger::with_peer;
 use crate::support::people::{OPEN, People};
-use crate::support::person::befriend;
-use crate::support::virtual_time;
+use crate::support::person::{Person, befriend};
+use crate::support::raw::Raw;
+use crate::support::{TestCluster, virtual_time};
 use libtest_mimic::Trial;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use std::alloc::System;
-use tim_wire::Command;
+use std::time::Duration;
+use tim_wire::extension::{TimRequest, event, op};
+use tim_wire::{Command, Encoding};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -21,6 +25,8 @@ const MESSAGES: usize = 32;
 /// Both include the clients and a ping. Each message has a commit and a batch of its own.
 const ALLOCATIONS_PER_DELIVERY_MAX: usize = 15;
 const ALLOCATIONS_PER_DIRECT_MESSAGE_MAX: usize = 365;
+/// A direct message with its `typing` and `read`, including the clients.
+const ALLOCATIONS_PER_APP_MESSAGE_MAX: usize = 3_000;
 /// The ledger of telemetry that this variable enables allocates for each measurement.
 const LEDGER: &str = "TIM_TEST_TELEMETRY";
 
@@ -74,6 +80,40 @@ async fn measure(people: &mut People, room: Option<&str>, readers: &[&str]) -> (
     (encodings(people).await - before, allocations)
 }
 
+async fn app(cluster: &TestCluster, name: &str) -> Person {
+    let id = cluster.register(0, name).await;
+    let raw = Box::pin(Raw::online(cluster.port(0), name, None, Encoding::Thrift)).await;
+    Person { id, raw }
+}
+
+/// Lets one app type and write to another, which reads. Returns the allocations of the cheapest message.
+async fn measure_app(cluster: &TestCluster) -> usize {
+    let mut writer = Box::pin(app(cluster, "writer")).await;
+    let mut reader = Box::pin(app(cluster, "reader")).await;
+    writer.befriend(&mut reader).await;
+    cluster.await_trusted_caches().await;
+    let mut allocations = usize::MAX;
+    for id in 1..=8 {
+        // A node drops an earlier repeat of `typing`.
+        cluster.advance(Duration::from_millis(2_100)).await;
+        let region = Region::new(ALLOCATOR);
+        writer.call(with_peer(op::TYPING, &reader.id)).await;
+        reader.event(event::TYPING).await;
+        writer.say_with_id(&reader.id, "hello", Some(id)).await;
+        writer.skip_to_text("hello").await;
+        let read = TimRequest {
+            mid: reader.skip_to_text("hello").await.mid,
+            ..with_peer(op::READ, &writer.id)
+        };
+        reader.call(read).await;
+        reader.event(event::READ).await;
+        writer.event(event::READ).await;
+        let change = region.change();
+        allocations = allocations.min(change.allocations + change.reallocations);
+    }
+    allocations
+}
+
 async fn check() {
     let mut people = People::online(1, &MEMBERS).await;
     let [small, large] = [people.room("a", OPEN).await, people.room("a", OPEN).await];
@@ -96,7 +136,11 @@ async fn check() {
     let per_delivery = (for_all - for_two) / (MEMBERS.len() - 2);
     let (encoded, per_direct) = measure(&mut people, None, &["a", "c"]).await;
     assert_eq!(encoded, MESSAGES, "the echo and the delivery share a payload");
-    println!("allocations: {per_delivery} per delivery, {per_direct} per direct message");
+    let per_app = Box::pin(measure_app(&people.cluster)).await;
+    eprintln!(
+        "allocations: {per_delivery} per delivery, {per_direct} per direct message, {per_app} per app message"
+    );
     assert!(per_delivery <= ALLOCATIONS_PER_DELIVERY_MAX);
     assert!(per_direct <= ALLOCATIONS_PER_DIRECT_MESSAGE_MAX);
+    assert!(per_app <= ALLOCATIONS_PER_APP_MESSAGE_MAX);
 }
