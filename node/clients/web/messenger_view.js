@@ -89,6 +89,7 @@ export function messengerView(chat, login, signal, network) {
       return void (mid && open.view.jumpTo(mid));
     }
     open?.view.close();
+    chat.messenger.watch(conversation);
     open = conversation && { conversation, mid, view: new ThreadView(chat, conversation, { mid }) };
     details?.show(undefined);
     if (open) byId("conversation").append(open.view.node);
@@ -202,6 +203,7 @@ export function messengerView(chat, login, signal, network) {
   document.addEventListener("visibilitychange", () => document.hidden || chat.findPrivate(), { signal });
   signal.addEventListener("abort", () => {
     open?.view.close();
+    chat.messenger.watch();
     details?.close();
     document.title = pageName();
   });

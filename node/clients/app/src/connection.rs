@@ -12,6 +12,7 @@ mod outbox;
 pub(crate) mod presence;
 mod profiles;
 pub(crate) mod server;
+pub(crate) mod shown_room;
 mod upload;
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -150,6 +151,7 @@ impl Core {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&link).receive(events));
         tasks.spawn(Arc::clone(&link).keep_list_synced());
+        tasks.spawn(Arc::clone(&link).follow_shown_room());
         tasks.spawn(Arc::clone(&link).work());
         tasks.spawn(Arc::clone(&link).renew());
         tasks.spawn(Arc::clone(&link).announce_presence());

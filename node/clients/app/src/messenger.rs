@@ -176,6 +176,18 @@ impl Messenger {
             .map(Arc::new)
     }
 
+    /// Names the conversation on the screen, if any, which saves traffic. From the first call on, the
+    /// `typing` and `receipts` of other rooms are not kept current. Direct conversations are unaffected.
+    pub fn watch(&self, conversation: Option<ConversationId>) {
+        let room = match conversation {
+            Some(ConversationId::Room { room }) => Some(room),
+            _ => None,
+        };
+        let shown = Some(crate::connection::shown_room::Shown { room });
+        let replace = |current: &mut Option<_>| std::mem::replace(current, shown.clone()) != shown;
+        self.core.shared.shown.send_if_modified(replace);
+    }
+
     /// Sets whether only [`Timeline::load_receipts`] fetches the receipts of a room with over 100 members. By
     /// default, a new timeline does too.
     pub async fn set_receipts_on_demand(&self, on_demand: bool) -> Result<()> {

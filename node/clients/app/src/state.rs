@@ -2,6 +2,7 @@
 //! leave no trace.
 
 pub(crate) mod events;
+mod reads;
 mod shared;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -132,6 +133,8 @@ pub(crate) struct Live {
     pub(crate) receipts: BTreeMap<String, i64>,
     /// Whether all pages of receipts have been fetched since a timeline was last opened.
     pub(crate) has_all_receipts: bool,
+    /// Set while the unread count after this device's read is an estimate, which its `read` event corrects.
+    pub(crate) is_unread_estimated: bool,
     /// Set once a timeline has requested them.
     pub(crate) pins: Option<Vec<Item>>,
     pub(crate) are_pins_stale: bool,
@@ -179,8 +182,8 @@ pub(crate) struct State {
     pub(crate) logins: u64,
     /// Set if the next sync must load the whole list.
     pub(crate) must_reload_list: bool,
-    /// The conversations with a message since the list was last requested.
-    pub(crate) delivered_since_sync: HashSet<ConversationId>,
+    /// The conversations with a message or an own read since the list was last requested.
+    pub(crate) predicted_since_sync: HashSet<ConversationId>,
     /// The conversations of the open transaction, as they were before it.
     undo: HashMap<ConversationId, Local>,
     /// The events of the open transaction.
@@ -232,7 +235,7 @@ impl State {
             receipts_on_demand: false,
             logins: 0,
             must_reload_list: false,
-            delivered_since_sync: HashSet::new(),
+            predicted_since_sync: HashSet::new(),
             undo: HashMap::new(),
             events: Vec::new(),
             is_list_stale: false,
@@ -336,7 +339,7 @@ impl State {
         let mid = message.mid;
         let item = message.item.clone();
         let me = self.account.id.clone();
-        self.delivered_since_sync.insert(id.clone());
+        self.predicted_since_sync.insert(id.clone());
         let known = self.messages(id).get(mid)?;
         let is_unknown = known.is_none_or(|known| known.id != item.id);
         self.apply(id, Input::Message(message))?;

@@ -184,8 +184,9 @@ impl Timeline {
                 .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?;
             later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
             let unread = later.len() as u32;
-            let local = state.edit(&id)?;
-            let (newest, Some(listed)) = (local.timeline.newest.min(mid), &mut local.listed) else {
+            let newest = state.edit(&id)?.timeline.newest.min(mid);
+            let exact = state.unread_after(&id, newest)?;
+            let Some(listed) = &mut state.edit(&id)?.listed else {
                 return Ok(());
             };
             let entry = &mut listed.conversation;
@@ -195,8 +196,11 @@ impl Timeline {
                 let unseen = entry.unseen_mentions.iter();
                 position = unseen.fold(newest, |position, mention| position.max(mention.read_mid));
             }
+            let mut is_estimated = false;
             if position > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
-                entry.unread = unread;
+                let exact = exact.filter(|_| newest > entry.read_mid || entry.unread == 0);
+                is_estimated = exact.is_none();
+                entry.unread = exact.unwrap_or(unread);
                 entry
                     .unseen_mentions
                     .retain(|mention| mention.read_mid > position);
@@ -208,6 +212,7 @@ impl Timeline {
                 listed.removes_mark = true;
                 listed.unsent_read_mid.get_or_insert(0);
             }
+            state.live.entry(id).or_default().is_unread_estimated |= is_estimated;
             Ok(())
         };
         self.core.shared.write(mark).await

@@ -269,6 +269,15 @@ export class Messaging extends Session {
     return this.post(Command.Extension, { id: ++this.#lastRequestId, op: "typing", ...toTarget(conversation) });
   }
 
+  /**
+   * Names the room that the app shows, if any. This connection then receives other accounts' `typing` and `read` events
+   * only for that room and for direct conversations. Repeat it after each login, and fetch the room's `receipts` after it.
+   * A node of 0.8.0 rejects it, and keeps sending all events.
+   */
+  async watch(room?: string): Promise<void> {
+    await this.request("watch", { room });
+  }
+
   /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */
   async upload(conversation: Conversation, file: Blob | Uint8Array, options: UploadOptions = {}): Promise<Attachment> {
     return this.transfer(await this.reserve(conversation, file, options), options);

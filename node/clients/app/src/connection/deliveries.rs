@@ -302,7 +302,9 @@ fn add_system_message(state: &mut State, mut item: Item) -> Result<()> {
 
 fn apply_update(state: &mut State, update: Update) -> Result<()> {
     match update {
-        Update::Read { account, .. } if account == state.account.id => state.is_list_stale = true,
+        Update::Read { chat, account, mid } if account == state.account.id => {
+            state.apply_own_read(&chat.into(), mid)?;
+        }
         Update::Read { chat, account, mid } => {
             let id = ConversationId::from(chat);
             let known = state

@@ -20,6 +20,12 @@ const NO_ACCESS: [ErrorCode; 4] = [
     ErrorCode::NotExist,
 ];
 
+/// Returns whether a room has `read` events.
+pub(super) fn is_small(state: &State, id: &ConversationId) -> bool {
+    let listed = state.local.get(id).and_then(|local| local.listed.as_ref());
+    listed.is_none_or(|listed| listed.conversation.members <= SMALL_ROOM_MEMBERS_MAX)
+}
+
 impl Link {
     /// Fetches pages until the open timelines of a conversation have no gap.
     #[tim_macros::boxed]
@@ -162,17 +168,17 @@ impl Link {
     /// Loads a room's read positions along with its newest page. After a reconnect, that takes at most one
     /// request.
     async fn refresh_receipts(&self, id: &ConversationId, before: Option<i64>) -> Result<()> {
-        let (ConversationId::Room { .. }, None, name) = (id, before, id.clone()) else {
+        let (ConversationId::Room { room }, None, name) = (id, before, id.clone()) else {
             return Ok(());
         };
         let plan = move |state: &mut State| {
-            let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
-            let is_small = listed.is_none_or(|listed| listed.conversation.members <= SMALL_ROOM_MEMBERS_MAX);
             let has_all = state.live.get(&name).is_some_and(|live| live.has_all_receipts);
-            Ok((is_small, !has_all && !state.receipts_on_demand))
+            Ok((is_small(state, &name), !has_all && !state.receipts_on_demand))
         };
         match self.shared.with(plan).await? {
             (false, false) => Ok(()),
+            // They are fetched after the room's `watch`.
+            (true, _) if self.is_shown(room) => Ok(()),
             (_, wants_all) => self.load_receipts(id, wants_all).await,
         }
     }

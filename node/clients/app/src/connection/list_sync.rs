@@ -121,18 +121,22 @@ impl Link {
             return Ok(());
         };
         let chat = id.chat()?;
-        let unless_rejected = |result: Result<(), RequestError>| match result.map_err(Error::from) {
-            Err(Error::Rejected { .. }) => Ok(()),
-            result => result,
+        let is_rejected = |result: Result<(), RequestError>| match result.map_err(Error::from) {
+            Err(Error::Rejected { .. }) => Ok(true),
+            result => result.map(|()| false),
         };
+        let mut is_mispredicted = false;
         if removes_mark {
-            unless_rejected(self.client().set_marked_unread(&chat, false).await)?;
+            is_mispredicted |= is_rejected(self.client().set_marked_unread(&chat, false).await)?;
         }
         if mid > 0 {
-            unless_rejected(self.client().mark_read(&chat, mid).await)?;
+            is_mispredicted |= is_rejected(self.client().mark_read(&chat, mid).await)?;
         }
         let id = id.clone();
         let done = move |state: &mut State| {
+            // The server's entry is unchanged, so a sync with a token would omit it. A rewind has its own
+            // reload.
+            state.must_reload_list |= is_mispredicted && !state.account.is_rewind_recent;
             if let Some(listed) = &mut state.edit(&id)?.listed {
                 listed.removes_mark &= !removes_mark;
                 listed
@@ -152,7 +156,7 @@ async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
         shared.write(reload_list).await?;
     }
     let load = |state: &mut State| {
-        state.delivered_since_sync.clear();
+        state.predicted_since_sync.clear();
         state.store.get(Kind::SyncToken, Scope::default())
     };
     shared.with(load).await
@@ -215,7 +219,7 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
         .iter()
         .filter(|_| page.more != Some(true) && page.partial != Some(true))
     {
-        if key(state, id) == Some("") && !state.delivered_since_sync.contains(id) {
+        if key(state, id) == Some("") && !state.predicted_since_sync.contains(id) {
             unlist(state, id)?;
         }
     }
@@ -229,8 +233,8 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
 }
 
 fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) -> Result<()> {
-    // The page may predate a delivery, whose prediction it then replaces.
-    state.is_list_stale |= state.delivered_since_sync.contains(id);
+    // The page may predate a delivery or a read, whose prediction it then replaces.
+    state.is_list_stale |= state.predicted_since_sync.contains(id);
     let markers = Markers::of(entry);
     let mut old = state.edit(id)?.listed.take().unwrap_or_default();
     let is_outdated = match markers.revision {

@@ -7,6 +7,7 @@ use tokio::sync::{Mutex, Notify, broadcast, watch};
 
 use super::State;
 use crate::calls::CallInbox;
+use crate::connection::shown_room::Shown;
 use crate::store::{Kind, Scope};
 use crate::timeline_state::Input;
 use crate::{ConversationId, Error, Event, Result};
@@ -22,6 +23,8 @@ pub(crate) struct Shared {
     pub(crate) details: broadcast::Sender<Option<ConversationId>>,
     pub(crate) calls: CallInbox,
     pub(crate) list_changed: watch::Sender<()>,
+    /// Empty until the app opts in to `watch`.
+    pub(crate) shown: watch::Sender<Option<Shown>>,
     /// Starts a sync of the list.
     pub(crate) list_stale: Notify,
     /// Makes the connection look for messages to send and gaps to fill.
@@ -38,7 +41,7 @@ impl Shared {
             events: broadcast::Sender::new(EVENTS_MAX),
             details: broadcast::Sender::new(EVENTS_MAX),
             calls: CallInbox::default(),
-
+            shown: watch::Sender::default(),
             list_stale: Notify::new(),
             work: Notify::new(),
             is_logging_out: false.into(),

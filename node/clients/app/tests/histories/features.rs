@@ -65,6 +65,8 @@ pub(crate) async fn content_and_management(ports: &[u16]) {
 async fn files_receipts_and_streams(world: &World) {
     let alice = &world.devices[0];
     let bob = &world.devices[1];
+    // Alice shows the room only after Bob has read it.
+    alice.messenger.watch(None);
     for (index, protection) in [Protection::Plain, Protection::Unverified]
         .into_iter()
         .enumerate()
@@ -93,6 +95,7 @@ async fn files_receipts_and_streams(world: &World) {
         assert_eq!(std::fs::read(path).unwrap(), [7; 5000]);
 
         reader.timeline.mark_read().await.unwrap();
+        alice.messenger.watch(Some(writer.id.clone()));
         until(writer, |screen| {
             screen
                 .details

@@ -175,6 +175,20 @@ impl Client {
         self.change(chat.request(op::TYPING)).await
     }
 
+    /// Names the room that the app shows, if any. This connection then receives other accounts' `typing` and
+    /// `read` events only for that room and for direct conversations. Repeat it after each login, and fetch
+    /// the room's [receipts](Self::receipts) after it.
+    ///
+    /// # Errors
+    /// As [`Self::call`]. A node of 0.8.0 rejects it, and keeps sending all events.
+    pub async fn watch(&self, room: Option<&str>) -> Result<(), RequestError> {
+        let request = TimRequest {
+            room: room.map(str::to_owned),
+            ..request(op::WATCH)
+        };
+        self.call_directly(request).await.map(drop)
+    }
+
     /// Returns this account's devices that have logged in with an ID.
     ///
     /// # Errors

@@ -20,6 +20,7 @@ import type { DeviceRecord, Saved } from "./saved.ts";
 import { chatId, Key } from "./store.ts";
 import { addSystemMessage, type SystemMessage, toJoinRequest } from "./system.ts";
 import { type TimelineHost, TimelineView } from "./timeline_view.ts";
+import { Watch } from "./watch.ts";
 
 /** The conversations whose messages stay in memory without a subscriber. */
 const LOADED_MAX = 20;
@@ -93,6 +94,7 @@ export class Chats {
       deferred,
       drafts,
       media: new MediaCache(context, saved.cache),
+      watch: new Watch(context),
       typingChanged: () => this.typing.changed(),
       inTurn: (work) => {
         // The store has reported a failure, and the next sync repeats the work.
@@ -115,10 +117,15 @@ export class Chats {
     return view;
   }
 
+  watch(room?: string): void {
+    if (this.parts.watch.show(room) && room) this.#viewOf({ room })?.missedReceipts();
+  }
+
   /** Call it when the connection's state changes, and after a login also `sync`. */
   connectionChanged(): void {
     const { client, outbox, deferred } = this.parts;
     if (client.state === "online") {
+      this.parts.watch.send();
       for (const chat of this.#remote) if (chat.mayHaveMessages && !chat.summary) this.#doubtful.add(chat);
       this.#followEpoch().catch(() => {});
       // A change may have been missed, for example the echo of an edit.

@@ -191,6 +191,14 @@ export class Messenger {
     return this.#chats.view(conversation);
   }
 
+  /**
+   * Names the conversation on the screen, if any, which saves traffic. From the first call on, the `typing` and
+   * `receipts` of other rooms are not kept current. Direct conversations are unaffected.
+   */
+  watch(conversation?: Conversation): void {
+    this.#chats.watch(conversation?.room);
+  }
+
   /** Like the next two, it is stored, and kept current while it has a subscriber. */
   profile(account: string): StoredValue<Profile> {
     return this.#profiles.get(toAccount(account));

@@ -21,6 +21,7 @@ import { References } from "./references.ts";
 import { BACKOFF_MS } from "./retry.ts";
 import { readSystemMessages } from "./system.ts";
 import type { Timeline, TimelineSnapshot } from "./timeline.ts";
+import type { Watch } from "./watch.ts";
 import { Window } from "./window.ts";
 
 const TYPING_MS = 5000;
@@ -32,6 +33,7 @@ export interface TimelineHost extends Context {
   readonly deferred: Deferred;
   readonly drafts: Drafts;
   readonly media: MediaCache;
+  readonly watch: Watch;
   typingChanged(): void;
 }
 
@@ -245,6 +247,13 @@ export class TimelineView implements Timeline {
     this.#snapshot.changed();
   }
 
+  /** Fetches the receipts again, because the server has withheld the room's `read` events. */
+  missedReceipts(): void {
+    if ((this.#chat.summary?.members ?? 0) > SMALL_ROOM_MEMBERS_MAX) return;
+    this.#hasReceipts = false;
+    void this.#fetch();
+  }
+
   connectionChanged(): void {
     for (const account of this.#typing.keys()) this.setTyping(account, false);
     clearTimeout(this.#retry);
@@ -353,6 +362,8 @@ export class TimelineView implements Timeline {
     const show = (account: string, mid: number) =>
       rewinds === this.#chat.state.rewinds && this.setReceipt(account, mid);
     try {
+      // A position that moved between the response and the `watch` would be lost.
+      if (this.conversation.room) await this.#host.watch.settled;
       if (wantsAll) {
         for (const [account, mid] of await client.receipts(this.conversation)) show(account, mid);
       } else {

@@ -37,6 +37,9 @@ impl Session<'_> {
                 self.note(&reconnecting(attempt, wait, &reason));
             }
             Event::Connected { .. } => {
+                // The terminal shows no typing or receipts. An older node refuses this, and sends them.
+                let client = self.client.clone();
+                tokio::spawn(async move { client.watch(None).await.ok() });
                 if let Some(lost) = self.lost.take() {
                     let standby = usize::from(self.client.is_on_standby());
                     let host = self
