@@ -87,10 +87,13 @@ def add_repeated(
 
 def add_node_parts(add: AddParser) -> None:
     builds, database = build_flags(has_baseline=True), argparse.ArgumentParser(add_help=False)
-    database.add_argument("--database", choices=["sqlite", "postgres"], default="sqlite", help="of a single node")
+    database.add_argument("--database", choices=["sqlite", "postgres", "mariadb"], default="sqlite", help="of a single node")
     database.add_argument("--database-delay", type=positive, metavar="MILLIS", help="added to each round trip")
     part = add(app, "send messages with an app's typing, read receipts and list syncs", builds, database, client_flags())
     part.add_argument("--sessions", type=positive, default=1_024, help="online accounts per node, a multiple of 32")
+    part.add_argument("--nodes", type=positive, default=1, help="without CPU limits")
+    part.add_argument("--databases", type=positive, default=1, help="on one PostgreSQL server")
+    part.add_argument("--also-clients", nargs="+", choices=CLIENTS, default=[], help="for the current build at fixed rates")
     part.add_argument("--units", nargs="+", type=positive, help="use clusters of CPU-limited nodes and databases")
     part.add_argument("--no-limits", action="store_true", help="run the units without their CPU limits")
     part.add_argument("--rates", nargs="+", type=positive, help="fixed messages/s per node")

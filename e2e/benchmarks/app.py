@@ -29,15 +29,16 @@ STATEMENT_CHARACTERS_MAX = 160
 ESTIMATE_DIVISOR = 10
 # Keeps the clients' last syncs and logouts out of the last sample.
 COOL_DOWN = "1s"
+FURTHER_CLIENTS = " with --clients "
 
 
-def run_at(server: Server, rates: list[int], arguments: str = "") -> list[Phase]:
+def run_at(server: Server, rates: list[int], arguments: str = "", clients: str = "") -> list[Phase]:
     """Runs one phase at each rate, with the same sessions."""
     options = server.options
     steps = [Step(f"{rate:,}/s", rate, f"{options.seconds}s") for rate in rates]
     warm_up = [Step("Warm-up", max(1, rates[0] // 2), RAMP_WARM_UP)] if server.host.limits else []
     cool_down = Step("Cool-down", rates[-1], COOL_DOWN)
-    phases = run_app(server, f"--clients {options.clients} {arguments}", [*warm_up, *steps, cool_down])
+    phases = run_app(server, f"--clients {clients or options.clients} {arguments}", [*warm_up, *steps, cool_down])
     return phases[len(warm_up) : len(warm_up) + len(steps)]
 
 
@@ -49,10 +50,13 @@ def report_statements(server: Server, run: Phase) -> None:
 
 
 def fixed_rates(server: Server) -> Rows:
-    for phase in run_at(server, [rate * len(server.nodes) for rate in server.options.rates]):
-        if server.options.top_statements:
-            report_statements(server, phase)
-        yield phase.step.title, phase.values()
+    options = server.options
+    further = options.also_clients if server.build == CURRENT else []
+    for clients in ["", *further]:
+        for phase in run_at(server, [rate * len(server.nodes) for rate in options.rates], clients=clients):
+            if options.top_statements:
+                report_statements(server, phase)
+            yield phase.step.title + (f"{FURTHER_CLIENTS}{clients}" if clients else ""), phase.values()
 
 
 def report_ratios(results: Results) -> None:
@@ -61,7 +65,7 @@ def report_ratios(results: Results) -> None:
     header(f"{CURRENT} against {BASELINE.lower()}", "CPU time per message", "Delivery p99")
     for case in results.cases:
         name = case.removeprefix(f"{CURRENT}, ")
-        baseline = f"{BASELINE}, {name}"
+        baseline = f"{BASELINE}, {name.partition(FURTHER_CLIENTS)[0]}"
         if baseline in results.cases and all(results.values(each, column) for each in (case, baseline) for column in columns):
             row(name, *(times(results.median(case, column), results.median(baseline, column)) for column in columns))
 
@@ -116,7 +120,15 @@ def app(options: argparse.Namespace, root: Path) -> None:
         sys.exit("--top-statements applies only to fixed rates on PostgreSQL. Use --database postgres and --rates.")
     if options.units and (options.beside or options.database_delay):
         sys.exit("--beside and --database-delay apply only to a single node. Remove them, or --units.")
-    if options.units:
+    is_cluster = options.nodes > 1 or options.databases > 1
+    if is_cluster and (options.units or options.beside or options.database != "postgres"):
+        sys.exit("--nodes and --databases need --database postgres, and do not apply to --units or --beside.")
+    if options.also_clients and not options.rates:
+        sys.exit("--also-clients applies only to fixed rates. Add --rates.")
+    if is_cluster:
+        shape = replace(single_node(options), nodes=options.nodes, databases=options.databases)
+        shapes = [replace(shape, shares_server=options.databases > 1)]
+    elif options.units:
         shapes = [Shape(n, n, has_limits=not options.no_limits) for n in sorted(options.units)]
     else:
         shapes = [replace(single_node(options), config={"search": {"requests_per_minute": 0}})]

@@ -12,7 +12,7 @@ from .seed import Accounts
 from .servers import Server
 from .support import Figures, percentile, spread
 
-CLIENTS = ("bare", "app")
+CLIENTS = ("bare", "app", "watch")
 RAMP_FACTOR = 1.1
 # Lets the work that follows the set-up end, which a limited server would otherwise do during the first steps.
 RAMP_WARM_UP = "12s"

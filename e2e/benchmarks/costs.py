@@ -56,7 +56,8 @@ class Costs:
 
 
 def clocks(server: Server, nodes: list[Node], generators: list[int]) -> dict[str, float]:
-    pids = {"node": [n.pid for n in nodes], "database": [d.pid for d in server.databases], "generator": generators}
+    databases = [database.pid for database in server.host.database_servers()]
+    pids = {"node": [node.pid for node in nodes], "database": databases, "generator": generators}
     return {"wall": time.monotonic()} | {name: sum(map(usage.cpu_seconds, each)) for name, each in pids.items()}
 
 
@@ -71,7 +72,7 @@ def sample(server: Server, nodes: list[Node], seconds: dict[str, float]) -> Cost
             milliseconds.update({each.text: each.milliseconds})
     packets = usage.packets_sent([node.ports["peer"] for node in nodes])
     to_clients = usage.packets_from([node.ports["client"] for node in nodes])
-    to_databases = usage.packets_to([database.port for database in server.databases])
+    to_databases = usage.packets_to([database.port for database in server.host.database_servers()])
     for series in in_parallel(Node.series, nodes):
         metrics.update(series)
     resident_bytes = max(usage.resident_bytes(node.pid) for node in nodes)

@@ -1,7 +1,10 @@
-"""A private PostgreSQL server."""
+"""Private PostgreSQL and MariaDB servers."""
 
 import os
 import shutil
+import subprocess
+import sys
+import time
 from pathlib import Path
 
 from .support import free_port, run
@@ -9,6 +12,7 @@ from .support import free_port, run
 # PostgreSQL's default for a server.
 CONNECTIONS_PER_DATABASE = 100
 CONNECTIONS_MAX = 2_000
+START_SECONDS_MAX = 60
 
 
 class Postgres:
@@ -56,3 +60,33 @@ class Postgres:
 
     def close(self) -> None:
         self.control("stop", "-m", "immediate")
+
+
+class MariaDb:
+    """A private server with one database, which flushes each commit."""
+
+    def __init__(self, directory: Path) -> None:
+        program = shutil.which("mariadbd", path=f"{os.environ['PATH']}:/usr/sbin")
+        if not program:
+            sys.exit("mariadbd is not in PATH. Install mariadb-server.")
+        self.port = free_port()
+        self.dsn = f"mysql://root@127.0.0.1:{self.port}/bench?ssl-mode=DISABLED"
+        socket, log = directory / "socket", directory / "log"
+        common = ["--no-defaults", f"--datadir={directory / 'mariadb'}", f"--tmpdir={directory}"]
+        common += ["--user=root"] if os.geteuid() == 0 else []
+        run("mariadb-install-db", *common, "--auth-root-authentication-method=normal", "--skip-test-db")
+        listen = ["--bind-address=127.0.0.1", f"--port={self.port}", f"--socket={socket}"]
+        with log.open("w") as output:
+            self.process = subprocess.Popen([program, *common, *listen], stdout=output, stderr=output)
+        self.pid = self.process.pid
+        create = ["mariadb", "--no-defaults", f"--socket={socket}", "--user=root", "--execute=CREATE DATABASE bench"]
+        deadline = time.monotonic() + START_SECONDS_MAX
+        while subprocess.run(create, capture_output=True, check=False).returncode != 0:
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                self.close()
+                sys.exit(f"MariaDB did not start: {log.read_text()[-2000:]}")
+            time.sleep(0.1)
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()

@@ -9,7 +9,7 @@ import tempfile
 import time
 import urllib.request
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from .cgroups import Cgroup
-from .databases import Postgres
+from .databases import MariaDb, Postgres
 from .delay import Delay
 from .statements import StatementCounter, counting_statements
 from .support import Figures, free_port, run
@@ -47,8 +47,9 @@ def in_parallel(function: Callable[[Item], Result], items: Iterable[Item]) -> li
 @dataclass(frozen=True)
 class Shape:
     nodes: int
-    # PostgreSQL servers with equal shares of the slots. With none, the node uses SQLite.
+    # PostgreSQL servers with equal shares of the slots. With none, the node uses SQLite or MariaDB.
     databases: int
+    uses_mariadb: bool = False
     has_limits: bool = False
     # Puts all databases on one server.
     shares_server: bool = False
@@ -112,7 +113,8 @@ def install(root: Path, tim: Path, node: Path) -> Path:
 
 def manifest(shape: Shape, dsns: list[str]) -> str:
     names = [f"d{number}" for number in range(len(dsns))]
-    layout = [{"from": SLOTS * n // shape.databases, "database": names[n]} for n in range(shape.databases)]
+    count = 1 if shape.uses_mariadb else shape.databases
+    layout = [{"from": SLOTS * n // count, "database": names[n]} for n in range(count)]
     config: Figures = {
         # The workloads register their users from one address, fill rooms without consent and exceed daily budgets.
         "security": {"profile": "compatible"},
@@ -146,6 +148,7 @@ class Deployment:
         self.directory.chmod(0o711)
         self.nodes: list[Node] = []
         self.databases: list[Postgres] = []
+        self.mariadb: MariaDb | None = None
         self.counters: list[StatementCounter] = []
         self.limits: list[tuple[Cgroup, int]] = []
         self.processes = ExitStack()
@@ -162,6 +165,8 @@ class Deployment:
         return figures
 
     def start(self) -> None:
+        if self.shape.uses_mariadb:
+            self.mariadb = self.processes.enter_context(closing(MariaDb(self.directory)))
         in_parallel(self.start_database, range(1 if self.shape.shares_server else self.database_count()))
         self.processes.callback(self.stop_nodes)
         self.start_nodes()
@@ -172,7 +177,10 @@ class Deployment:
     def dsns(self) -> list[str]:
         if self.shape.shares_server:
             return [self.databases[0].dsn_of(number) for number in range(self.database_count())]
-        return [database.dsn for database in self.databases]
+        return [database.dsn for database in self.database_servers()]
+
+    def database_servers(self) -> Sequence[Postgres | MariaDb]:
+        return [self.mariadb] if self.mariadb else self.databases
 
     def start_nodes(self) -> None:
         path = self.directory / "bench.yaml"

@@ -98,8 +98,8 @@ def single_node(options: argparse.Namespace) -> Shape:
     if options.database == "postgres":
         return Shape(1, 1, database_delay_millis=options.database_delay or 0)
     if options.database_delay:
-        sys.exit("--database-delay applies only to a server. Add --database postgres.")
-    return Shape(1, 0)
+        sys.exit("--database-delay applies only to PostgreSQL. Add --database postgres.")
+    return Shape(1, 0, uses_mariadb=options.database == "mariadb")
 
 
 def builds(options: argparse.Namespace) -> list[tuple[str, Path]]:

@@ -43,6 +43,8 @@ pub enum BenchLoad {
 pub enum BenchClients {
     /// Also send typing, read and list syncs, as the TypeScript SDK and the chat page do
     App,
+    /// Like app, and also watch the shown room and fetch its receipts, unless the server refuses that
+    Watch,
     /// Only send messages and confirm deliveries
     Bare,
 }

@@ -157,7 +157,8 @@ pub struct PhaseFigures {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestFigures {
-    /// `typing`, `read` or `sync`. A sync of several pages counts once.
+    /// `typing`, `read`, `sync` or `watch`. A sync of several pages counts once, and so does a `watch` with
+    /// its receipts.
     pub kind: String,
     /// Number of requests, including the failed ones.
     pub count: u64,

@@ -1,5 +1,5 @@
-//! Decides when a client sends `typing`, `read` and list syncs. No I/O; times count from the start of the
-//! run.
+//! Decides when a client sends `typing`, `read`, `watch` and list syncs. No I/O; times count from the start
+//! of the run.
 //!
 //! The intervals are those of the TypeScript SDK and the chat page. A user reads direct messages as they
 //! arrive, and its room only while it shows it.
@@ -40,6 +40,8 @@ pub(super) enum Input {
     Reconnected,
     SyncSucceeded,
     SyncFailed,
+    /// The server does not know `watch`.
+    WatchRefused,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +49,10 @@ pub(super) enum Request {
     Typing(Conversation),
     Read(Conversation, i64),
     Sync,
+    /// `watch`, and then the receipts if the room is shown.
+    Watch {
+        is_shown: bool,
+    },
 }
 
 /// The client's view of one conversation.
@@ -65,6 +71,7 @@ pub(super) struct Behaviour {
     show_offset: Duration,
     /// At most one per conversation.
     reads_due: Vec<(Conversation, Duration)>,
+    watch_due: Option<Duration>,
     sync_due: Option<Duration>,
     is_syncing: bool,
     backoff: Duration,
@@ -78,6 +85,7 @@ impl Behaviour {
             threads: HashMap::new(),
             show_offset,
             reads_due: Vec::new(),
+            watch_due: (clients == BenchClients::Watch).then_some(Duration::ZERO),
             sync_due: (clients != BenchClients::Bare).then_some(first_sync),
             is_syncing: false,
             backoff: Duration::ZERO,
@@ -130,7 +138,11 @@ impl Behaviour {
                 self.is_syncing = false;
                 self.sync_due = None;
             }
-            Input::Reconnected => self.backoff_until = Duration::ZERO,
+            Input::Reconnected => {
+                self.backoff_until = Duration::ZERO;
+                self.watch_due = (self.clients == BenchClients::Watch).then_some(now);
+            }
+            Input::WatchRefused => self.watch_due = None,
             Input::Changed => {}
         }
     }
@@ -140,10 +152,15 @@ impl Behaviour {
         thread.newest = thread.newest.max(mid);
     }
 
+    /// Returns how much of the [`SHOW_PERIOD`] has passed at `time`.
+    fn in_show_period(&self, time: Duration) -> Duration {
+        let nanoseconds = (time + self.show_offset).as_nanos() % SHOW_PERIOD.as_nanos();
+        Duration::from_nanos(nanoseconds as u64)
+    }
+
     /// Returns the first moment from `time` on at which the user sees a conversation's messages.
     fn next_seen(&self, conversation: Conversation, time: Duration) -> Duration {
-        let nanoseconds = (time + self.show_offset).as_nanos() % SHOW_PERIOD.as_nanos();
-        let passed = Duration::from_nanos(nanoseconds as u64);
+        let passed = self.in_show_period(time);
         match conversation {
             Conversation::Room(_) if passed >= SHOW_TIME => time + (SHOW_PERIOD - passed),
             Conversation::Room(_) | Conversation::Direct(..) => time,
@@ -157,18 +174,28 @@ impl Behaviour {
             Input::Changed => SYNC_UNKNOWN,
             Input::SyncFailed => self.backoff,
             // The client predicts how a message changes its list.
-            Input::SyncSucceeded | Input::Sent { .. } | Input::Received { .. } => SYNC_PERIODIC,
+            Input::SyncSucceeded | Input::WatchRefused | Input::Sent { .. } | Input::Received { .. } => {
+                SYNC_PERIODIC
+            }
         }
     }
 
     /// Returns when [`Self::poll`] next has a request.
     pub(super) fn deadline(&self) -> Option<Duration> {
         let reads = self.reads_due.iter().map(|(_, due)| *due);
-        reads.chain(self.sync_due.filter(|_| !self.is_syncing)).min()
+        let sync = self.sync_due.filter(|_| !self.is_syncing);
+        reads.chain(sync).chain(self.watch_due).min()
     }
 
     /// Returns a request that is due. The outcome of a sync must be passed to [`Self::handle`].
     pub(super) fn poll(&mut self, now: Duration) -> Option<Request> {
+        if self.watch_due.is_some_and(|due| due <= now) {
+            let passed = self.in_show_period(now);
+            let is_shown = passed < SHOW_TIME;
+            let end = if is_shown { SHOW_TIME } else { SHOW_PERIOD };
+            self.watch_due = Some(now + end.saturating_sub(passed));
+            return Some(Request::Watch { is_shown });
+        }
         if let Some(index) = self.reads_due.iter().position(|(_, due)| *due <= now) {
             let (conversation, _) = self.reads_due.swap_remove(index);
             let thread = self.threads.entry(conversation).or_default();
@@ -272,6 +299,20 @@ mod tests {
         assert_eq!(app.poll(at(20_000)), Some(Request::Read(DIRECT, 7)));
         assert_eq!((app.poll(at(49_999)), app.deadline()), (None, Some(at(50_000))));
         assert_eq!(app.poll(at(50_000)), Some(Request::Read(ROOM, 3)));
+    }
+
+    #[test]
+    fn watch_follows_the_shown_room_until_it_is_refused() {
+        let mut client = Behaviour::new(BenchClients::Watch, SYNC_PERIODIC, at(10_000));
+        for (time, is_shown) in [(0, true), (5_000, false), (50_000, true)] {
+            assert_eq!(client.deadline(), Some(at(time)));
+            assert_eq!(client.poll(at(time)), Some(Request::Watch { is_shown }));
+        }
+        client.handle(Input::Reconnected, at(51_000));
+        assert_eq!(client.poll(at(51_000)), Some(Request::Watch { is_shown: true }));
+        assert_eq!(client.poll(at(51_000)), Some(Request::Sync));
+        client.handle(Input::WatchRefused, at(51_000));
+        assert_eq!(client.deadline(), None);
     }
 
     #[test]

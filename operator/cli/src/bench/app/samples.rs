@@ -18,6 +18,7 @@ pub(super) struct Samples {
     typing: Requests,
     read: Requests,
     sync: Requests,
+    watch: Requests,
 }
 
 /// The requests of one kind.
@@ -35,6 +36,7 @@ impl Samples {
             Request::Typing(_) => &mut self.typing,
             Request::Read(..) => &mut self.read,
             Request::Sync => &mut self.sync,
+            Request::Watch { .. } => &mut self.watch,
         };
         requests.count += 1;
         match outcome {
@@ -72,6 +74,7 @@ impl Samples {
             ("typing", &self.typing),
             ("read", &self.read),
             ("sync", &self.sync),
+            ("watch", &self.watch),
         ]
         .map(figures)
         .into()

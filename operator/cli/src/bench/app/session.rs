@@ -18,11 +18,11 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tim_client::messenger::{ConversationList, Update};
+use tim_client::messenger::{Chat, ConversationList, Update};
 use tim_client::wire::TimMessage;
 use tim_client::wire::extension::event::CHANGED;
 use tim_client::wire::structs::operation;
-use tim_client::{Client, Event, Events, RequestError, SendError, Sent};
+use tim_client::{Advice, Client, Event, Events, RequestError, SendError, Sent};
 use tokio::sync::oneshot;
 
 /// State shared by all sessions.
@@ -281,6 +281,10 @@ impl Session {
                 Request::Typing(conversation) => client.send_typing(chat(conversation)).await,
                 Request::Read(conversation, mid) => client.mark_read(chat(conversation), mid).await,
                 Request::Sync => client.sync_conversations(list.get_or_insert_default()).await,
+                Request::Watch { is_shown } => {
+                    let room = chat(shared.schedule.topology.room(account));
+                    watch(&client, is_shown.then_some(room)).await
+                }
             };
             Completion::Request {
                 request,
@@ -314,6 +318,13 @@ impl Session {
             } => {
                 if let Some(list) = list {
                     self.list = list;
+                }
+                // The SDKs ignore an older node's refusal.
+                if let (Request::Watch { .. }, Err(RequestError::Rejected(rejection))) = (request, &outcome)
+                    && matches!(rejection.advice(), Advice::DoNotRetry)
+                {
+                    self.behaviour.handle(Input::WatchRefused, now);
+                    return;
                 }
                 self.responded(request, outcome.is_ok(), now);
                 if let Some(started) = started {
@@ -349,7 +360,7 @@ impl Session {
                 reads.acknowledged = reads.acknowledged.max(mid);
                 return;
             }
-            Request::Read(..) | Request::Typing(_) => return,
+            Request::Read(..) | Request::Typing(_) | Request::Watch { .. } => return,
         };
         self.behaviour.handle(input, now);
     }
@@ -410,6 +421,15 @@ impl Session {
         shared.sample(now, |samples| samples.delivered += 1);
         self.behaviour.handle(Input::Received { conversation, mid }, now);
     }
+}
+
+/// Names the shown room, and then fetches its receipts, as the app layers do.
+async fn watch(client: &Client, shown: Option<&Chat>) -> Result<(), RequestError> {
+    let Some(chat @ Chat::Room(room)) = shown else {
+        return client.watch(None).await;
+    };
+    client.watch(Some(room.as_str())).await?;
+    client.receipts(chat).await.map(drop)
 }
 
 /// Returns false for most events other than `changed`, without decoding them. Both encodings contain the kind

@@ -234,9 +234,9 @@ fn app_workload_passes_its_checks_and_reuses_its_accounts() {
     place.await_healthy(3);
     // The bare clients leave unread messages for the second run.
     for (clients, expected) in [
-        ("bare", [false; 3]),
-        ("app", [true; 3]),
-        ("bare --sync-burst first --no-probes", [false, false, true]),
+        ("bare", [false; 4]),
+        ("app", [true, true, true, false]),
+        ("bare --sync-burst first --no-probes", [false, false, true, false]),
     ] {
         let sizes = "--sessions 16 --friends 3 --members 4 --rate 30 --duration 2s";
         let arguments: Vec<&str> = ["app", "--clients"]
