@@ -37,7 +37,7 @@ impl Databases {
         conversation: &ConversationId,
         epoch: Epoch,
     ) -> Option<Vec<AccountId>> {
-        let members = room::accounts(database, conversation, epoch, &[Standing::MEMBER]);
+        let members = room::accounts_for_home(database, conversation, epoch);
         let result = self.timed(database.name(), members).await;
         self.note(database.name(), &result, false);
         result.ok()

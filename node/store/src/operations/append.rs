@@ -37,7 +37,7 @@ use crate::sql::topology::Topology;
 use crate::sql::transaction::{Backoff, Transaction};
 use crate::tables::grant;
 use annotations::write_annotated;
-use cached::commit_cached;
+use cached::{commit_cached, explains_abort};
 use damage::repair_after_failure;
 use events::Decided;
 use load::{Loaded, Target, at, load, members_of, targets_of};
@@ -228,6 +228,7 @@ async fn attempt_commit(
 ) -> Result<Vec<ConversationOutcome>, StoreError> {
     let mut transaction = database.begin_attempt(Access::Write, backoff, None).await?;
     let rewind_epoch = transaction.rewind_epoch();
+    let is_retry = !transaction.may_assume_fences;
     let outcomes = commit_cached(&mut transaction, prepared, now).await;
     let outcomes = transaction.confirmed(outcomes).await?;
     if outcomes.changed {
@@ -238,6 +239,11 @@ async fn attempt_commit(
     }
     if let Some(cache) = database.state_cache() {
         cache.extend(rewind_epoch, outcomes.states);
+        for (one, outcome) in prepared.iter().zip(&outcomes.outcomes) {
+            if is_retry && explains_abort(outcome) {
+                cache.count_abort(one.batch.conversation, database.inner.shared.now());
+            }
+        }
         let count = &database.inner.shared.cached_batches;
         count.fetch_add(outcomes.cached as u64, Ordering::Relaxed);
     }

@@ -20,7 +20,7 @@ use tim_core::id::{DatabaseName, Epoch, Slot, Term};
 use tim_core::map::Range;
 use tim_core::repartition::Kind;
 
-mod cached;
+pub(crate) mod cached;
 mod held;
 mod served;
 pub(crate) mod take;

@@ -34,13 +34,14 @@ impl PendingReceipt {
         self
     }
 
-    pub(crate) fn finish(mut self, result: &Result<(), StoreError>) {
+    /// `checked` is the high-water mark that the commit's guard has read.
+    pub(crate) fn finish(mut self, result: &Result<(), StoreError>, checked: Option<HighWaterMark>) {
         self.is_in_doubt = matches!(result, Err(StoreError::CommitInDoubt { .. }));
         if result.is_ok() {
             let inner = &self.database.inner;
             let receipt = Receipt {
                 tag: self.tag,
-                mark: self.mark,
+                mark: checked.unwrap_or(self.mark),
                 marked_ms: inner.timeline.marked_ms(),
                 lowest_id: self.lowest_id,
                 at: Some(inner.shared.now()),

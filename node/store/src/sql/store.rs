@@ -616,6 +616,12 @@ impl Database {
         count(&self.inner.statements);
     }
 
+    pub(crate) fn count_statements(&self, statements: usize) {
+        self.inner
+            .statements
+            .fetch_add(statements as u64, Ordering::Relaxed);
+    }
+
     pub(crate) fn count_rows(&self, rows: usize) {
         self.inner.rows.fetch_add(rows as u64, Ordering::Relaxed);
     }

@@ -276,6 +276,11 @@ impl Database {
         self.inner.shared.timelines.raise(&self.inner.timeline, mark);
     }
 
+    /// Returns whether it may lack commits, whatever its row of `tim_timeline` shows.
+    pub(crate) fn awaits_verdict(&self) -> bool {
+        self.inner.is_unchecked.load(Ordering::Relaxed) || self.inner.connections.may_lack_commits()
+    }
+
     pub(crate) fn server_changed(&self) -> StoreError {
         let database = self.name().clone();
         StoreError::ServerChanged { database }
@@ -336,8 +341,7 @@ impl Transaction {
         let database = &self.database;
         let mark = mark
             .map(|mark| HighWaterMark(mark.unsigned_abs()))
-            .filter(|mark| *mark >= self.mark && !database.inner.is_unchecked.load(Ordering::Relaxed))
-            .filter(|_| !database.inner.connections.may_lack_commits());
+            .filter(|mark| *mark >= self.mark && !database.awaits_verdict());
         let mark = mark.ok_or_else(|| database.server_changed())?;
         self.written.checked_mark.store(mark.0, Ordering::Relaxed);
         if mark > self.mark {

@@ -7,6 +7,7 @@
 mod backoff;
 mod bulk;
 mod delete;
+mod guard;
 mod journal;
 mod pipeline;
 mod select;
@@ -247,13 +248,29 @@ impl Transaction {
         if self.engine() == Engine::MySql {
             return self.run(summary, text, values).await.map(drop);
         }
+        let reader = if summary.operation != "SELECT" && self.pipeline.is_guarded() {
+            Reader::Guard(None)
+        } else {
+            Reader::Nobody
+        };
+        self.defer(summary, text, values, reader).await
+    }
+
+    /// [`Self::run_later`] on SQLite or PostgreSQL. Only the latter has a `reader`.
+    pub(crate) async fn defer(
+        &self,
+        summary: Summary,
+        text: &str,
+        values: Vec<Value>,
+        reader: Reader,
+    ) -> Result<(), StoreError> {
         self.explain(summary, text, &values).await?;
-        self.database.count_statement();
         self.written.statement(summary);
         let statement = self.database.statement(text, values);
         if let Inner::Sqlite(inner) = &self.inner {
+            self.database.count_statement();
             inner.later(statement).await;
-        } else if !self.pipeline.push(statement, Reader::Nobody) {
+        } else if !self.pipeline.push(statement, reader) {
             self.flush()
                 .instrument(self.database.statement_span(summary))
                 .await?;
@@ -387,6 +404,8 @@ impl Transaction {
     async fn commit_rows(mut self) -> Result<(), StoreError> {
         let deleted = std::mem::take(self.deleted.get_mut().unwrap_or_else(PoisonError::into_inner));
         if !deleted.is_empty() {
+            // Its statements depend on each other.
+            self.pipeline.set_guarded(false);
             self.record_with_deletions(deleted).await?;
         }
         let changes = std::mem::take(&mut self.changes);
@@ -403,7 +422,9 @@ impl Transaction {
         let receipt = self.begin_receipt()?;
         let tag = receipt.as_ref().map(|receipt| receipt.tag);
         let journal = self.write_journal(tag).await?;
+        let is_guarded = self.merge_guarded_writes();
         if self.is_pipelined()
+            && !is_guarded
             && let Inner::Server(lease) = &mut self.inner
             && (self.pipeline.needs_check() || !lease.get_mut().admit_writing_commit())
         {
@@ -418,20 +439,30 @@ impl Transaction {
         } = self;
         let (writes, _) = pipeline.take();
         let span = database.statement_span(summary("COMMIT", ""));
-        database.count_statement();
         let committed = match inner {
             Inner::Server(lease) => {
-                lease
-                    .into_inner()
-                    .commit_after(writes, journal)
-                    .instrument(span)
-                    .await
+                let lease = lease.into_inner();
+                database.count_statements(writes.len() + usize::from(!lease.is_deferred()));
+                lease.commit_after(writes, journal).instrument(span).await
             }
-            Inner::Sqlite(inner) => database.limited(inner.commit()).instrument(span).await,
+            Inner::Sqlite(inner) => {
+                database.count_statement();
+                let committed = database.limited(inner.commit()).instrument(span).await;
+                committed.map(|()| Response::default())
+            }
         };
-        let committed = committed.map_err(|error| database.commit_error(pipeline.classify(error)));
+        let checked = match &committed {
+            Ok(response) if is_guarded => guard::checked_mark(response),
+            _ => None,
+        };
+        if let Some(mark) = checked {
+            database.adopt_high_water_mark(mark);
+        }
+        let committed = committed
+            .map(drop)
+            .map_err(|error| database.commit_error(pipeline.classify(error)));
         if let Some(receipt) = receipt {
-            receipt.finish(&committed);
+            receipt.finish(&committed, checked);
         }
         committed
     }
@@ -519,7 +550,6 @@ impl Database {
         };
         let mut transaction = match backoff.is_first().then(|| self.recent_lease()).flatten() {
             Some(lease) => {
-                self.count_statement();
                 let inner = Inner::Server(Mutex::new(lease.deferred()));
                 self.transaction(inner, permit, self.high_water_mark(), access)
             }

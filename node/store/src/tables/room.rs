@@ -19,7 +19,7 @@ use crate::sql::seal::Place;
 use crate::sql::store::Database;
 
 pub use invitations::invitations;
-pub use load::{StandingQuery, accounts, members, members_of_each, quiet_runs, standings};
+pub use load::{StandingQuery, accounts, accounts_for_home, members, members_of_each, quiet_runs, standings};
 pub(crate) use load::{find_by, found, member_rows, members_by, members_found, query, quiet_runs_in};
 
 /// The encrypted part of a member's row. Fields that were added later follow it and may be missing: the

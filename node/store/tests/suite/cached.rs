@@ -5,10 +5,13 @@ use tim_core::conversation::{
     ConversationOutcome, FenceRefusal, Refusal, RoomBody, RoomMute, RoomOperation, Verdict,
 };
 use tim_core::id::{DeviceClass, Seq};
-use tim_store::{Advanced, CursorAdvance, Database, cursor};
+use tim_store::{Advanced, CursorAdvance, Database, append, cursor, migration};
 
+use crate::push::with_push;
 use crate::room::Room;
-use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, stored};
+use crate::support::{
+    EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, state_of, stored, until, whole,
+};
 
 async fn friends() -> (Fresh, Database, Pair) {
     let fresh = Fresh::new(Engine::Postgres).await;
@@ -43,18 +46,70 @@ async fn message_and_cursor_read_only_the_fence_and_use_indexes_on_new_tables() 
     let summaries: Vec<&str> = explained.iter().map(|one| one.summary.as_str()).collect();
     assert_eq!(summaries, ["UPDATE tim_conversation", "UPDATE tim_member"]);
     let plans: Vec<&String> = explained.iter().flat_map(|one| &one.plan).collect();
-    for index in [
-        "tim_conversation_pkey",
-        "tim_message_key",
-        "tim_message_client",
-        "tim_member_pkey",
-    ] {
+    for index in ["tim_conversation_pkey", "tim_message_client", "tim_member_pkey"] {
         let mut lines = plans.iter().skip_while(|line| !line.contains(index)).skip(1);
         assert!(
             lines.next().unwrap().contains("Index Cond"),
             "{index}: {plans:#?}"
         );
     }
+}
+
+/// It needs a connection that was used recently, so the test repeats until it has had one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn message_with_a_push_notice_takes_two_statements() {
+    let fresh = Fresh::new(Engine::Postgres).await;
+    let database = with_push(&fresh, "d0").await;
+    migration::create_fences(&database, &whole("d0")).await.unwrap();
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&database).await;
+    let count = async |table: &str| -> u64 { fresh.sum("1", table).await.parse().unwrap() };
+    until("a commit without a transaction block", || async {
+        let journal_rows = count("tim_journal").await;
+        let version = state_of(&database, &pair).await.version.0;
+        let mut message = pair.message(b"text");
+        message.client_id = Some(version.cast_signed());
+        let before = database.statements_sent();
+        let outcome = append_one(&database, pair.batch(version, vec![message])).await;
+        let statements = database.statements_sent() - before;
+        assert_eq!(stored(&outcome), [Seq(version + 1)]);
+        assert_eq!(count("tim_message").await, version + 1);
+        assert_eq!(count("tim_journal").await, journal_rows + 1);
+        assert_eq!(count("tim_outbox").await, 1);
+        statements == 2
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn client_that_keeps_retrying_stops_aborting_the_commits_of_others() {
+    let (fresh, _, retrying) = friends().await;
+    let (store, database) = fresh.raw_node();
+    let other = Pair::new("carol", "dave");
+    other.befriend(&database).await;
+    let commit = async || {
+        let mut retry = retrying.message(b"text");
+        retry.client_id = Some(1);
+        let own_version = state_of(&database, &retrying).await.version.0;
+        let version = state_of(&database, &other).await.version.0;
+        let batches = [
+            retrying.batch(own_version, vec![retry]),
+            other.batch(version, vec![other.message(b"text")]),
+        ];
+        let before = store.cached_batches();
+        let outcomes = append::commit(&database, &batches, NOW_NS).await.unwrap();
+        assert_eq!(stored(&outcomes[1]), [Seq(version + 1)]);
+        assert_eq!(state_of(&database, &retrying).await.head, Seq(3));
+        store.cached_batches() - before
+    };
+    assert_eq!(Box::pin(commit()).await, 2);
+    assert_eq!(Box::pin(commit()).await, 0);
+    until("the other conversation commits from the cache", || async {
+        Box::pin(commit()).await == 1
+    })
+    .await;
 }
 
 /// A failover that loses commits lets another home reach the cached version with another state.
@@ -120,11 +175,8 @@ async fn room_with_sender(database: &Database, name: &str) -> Room {
 #[ignore = "needs a database server"]
 async fn room_message_reads_only_the_fence_and_the_row_of_a_new_sender() {
     const UPDATE: &str = "UPDATE tim_conversation";
-    let (_fresh, database, pair) = friends().await;
+    let (_fresh, database, _) = friends().await;
     let mut room = room_with_sender(&database, "room").await;
-    let before = database.statements_sent();
-    pair.send(&database, 2).await.unwrap();
-    let direct = database.statements_sent() - before;
     database.explain_from_now_on();
     // The plans accumulate, and list a repeated statement once.
     for (sender, reads, expected) in [
@@ -133,13 +185,29 @@ async fn room_message_reads_only_the_fence_and_the_row_of_a_new_sender() {
         ("alice", 0, &["SELECT tim_room_member", UPDATE][..]),
         ("bob", 0, &["SELECT tim_room_member", UPDATE][..]),
     ] {
-        let before = database.statements_sent();
+        let before = database.rows_received();
         send_to(&mut room, &database, sender).await.unwrap();
-        assert_eq!(database.statements_sent() - before, direct + reads, "{sender}");
+        assert_eq!(database.rows_received() - before, reads, "{sender}");
         let mut summaries = Vec::from_iter(database.explained().into_iter().map(|one| one.summary));
         summaries.retain(|summary| summary != "SELECT tim_fence");
         assert_eq!(summaries, expected, "{sender}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn first_messages_to_an_opened_room_read_nothing() {
+    let (fresh, database, _) = friends().await;
+    let mut room = room_with_sender(&database, "room").await;
+    let home = fresh.node().await;
+    room.state(&home).await;
+    let members = tim_store::room::accounts_for_home(&home, &room.conversation, EPOCH).await;
+    assert_eq!(members.unwrap().len(), 2);
+    let before = home.rows_received();
+    for sender in ["alice", "bob"] {
+        send_to(&mut room, &home, sender).await.unwrap();
+    }
+    assert_eq!(home.rows_received(), before);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -31,10 +31,21 @@ async fn silent_connections_are_closed_and_replaced(engine: Engine) {
     while proxy.open() < 4 {
         join_all((0..20).map(|_| migration::ping(&database))).await;
     }
+    // A commit from the cache is its own liveness check, so its outcome is unknown, and the home resends.
+    let send = async |version: u64| {
+        if let Err(error) = pair.send(&database, version).await {
+            assert_eq!(
+                (engine, error.changed()),
+                (Engine::Postgres, Changed::Perhaps),
+                "{error}"
+            );
+            pair.send(&database, version).await.unwrap();
+        }
+    };
     proxy.silence();
     let silent = proxy.accepted();
     // One timeout evicts all of them: a request is retried only once.
-    pair.send(&database, 2).await.unwrap();
+    send(2).await;
     until("the silent connections are closed", || async {
         proxy.open() <= proxy.accepted() - silent
     })
@@ -46,7 +57,7 @@ async fn silent_connections_are_closed_and_replaced(engine: Engine) {
     }
     proxy.silence();
     join_all((0..10).map(|_| migration::ping(&database))).await;
-    pair.send(&database, 3).await.unwrap();
+    send(3).await;
 }
 
 async fn silent_connections_to_a_user_database_are_replaced(engine: Engine) {

@@ -58,7 +58,7 @@ const WALKS: [&str; 4] = [
     "until_ms > ? AND version > ?",
 ];
 /// Lookups that must use these indexes. With any other, they would scan a conversation from its start.
-const SEARCHES: [(&str, &str); 11] = [
+const SEARCHES: [(&str, &str); 10] = [
     ("m.client_key BETWEEN k.low", "tim_message_client"),
     ("message = ? AND erased", "tim_signed_event_message"),
     ("e.mid = k.mid", "tim_event_order"),
@@ -68,7 +68,6 @@ const SEARCHES: [(&str, &str); 11] = [
     ("m.client_key = k.wanted", "tim_message_client"),
     ("m.message BETWEEN k.wanted", "tim_message_key_partial"),
     ("m.client_key BETWEEN k.wanted", "tim_message_client"),
-    ("m.message = e.message", "tim_message_key"),
     ("m.client_key = e.client_key", "tim_message_client"),
 ];
 /// No index covers timestamps, so a statement with this condition reads every newer entry.

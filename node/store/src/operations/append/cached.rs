@@ -1,8 +1,7 @@
 //! Commits ordinary messages to PostgreSQL without reading their conversations first.
 //!
-//! The decision is made on the cached state. One statement then moves each head, if the row still equals that
-//! state and no message is stored already. Every other conversation is loaded and decided again in the same
-//! transaction.
+//! The decision is made on the cached state. The commit then moves each head, if the row still equals that
+//! state. A changed row or a duplicate fails the whole transaction, whose next attempt reads.
 //!
 //! That row also confirms a room and its members, because whatever changes them raises its version.
 
@@ -22,7 +21,7 @@ use crate::sql::conditional::ConditionalUpdate;
 use crate::sql::entity::CONVERSATION;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::model::{Cells as _, columns};
+use crate::sql::model::{Cells as _, cells, columns};
 use crate::sql::state_cache::Cached;
 use crate::sql::statement::KeyRows;
 use crate::sql::transaction::Transaction;
@@ -39,7 +38,6 @@ columns! {
         relations: i16,
         new_head: i64,
         new_timestamp_ns: i64,
-        index: i32,
     }
 }
 
@@ -53,29 +51,21 @@ static MOVE_HEADS: ConditionalUpdate = ConditionalUpdate {
 };
 
 columns! {
-    /// The keys that identify a resent message: its client key or, without one, its message key.
-    struct MessageKeys {
-        index: i32,
+    /// The key of a message that was sent by REST with the same client ID. A unique index catches every other
+    /// duplicate.
+    struct IdKey {
         conversation: KeyedId,
-        message: KeyedId,
-        client_key: Option<KeyedId>,
+        client_key: KeyedId,
     }
 }
 
 /// A duplicate that commits after the statement's snapshot has raised the version. The subqueries are scalar,
 /// because PostgreSQL may run `EXISTS` by hashing the whole table.
 static TEXT: LazyLock<String> = LazyLock::new(|| {
-    let stored = |column: &str, more: &str| {
-        format!(
-            "(SELECT 1 FROM tim_message m WHERE m.conversation = e.conversation AND m.{column} = e.{column}{more})"
-        )
-    };
     MOVE_HEADS.text(&format!(
-        " AND k.index NOT IN (SELECT e.index FROM ({keys}) AS e \
-         WHERE CASE WHEN e.client_key IS NULL THEN {by_message} ELSE {by_client} END IS NOT NULL)",
-        keys = arrays::select(MessageKeys::COLUMNS),
-        by_message = stored("message", " AND m.client_key IS NULL"),
-        by_client = stored("client_key", ""),
+        " AND (SELECT count((SELECT 1 FROM tim_message m \
+         WHERE m.conversation = e.conversation AND m.client_key = e.client_key)) FROM ({}) AS e) = 0",
+        arrays::select(IdKey::COLUMNS),
     ))
 });
 
@@ -100,23 +90,7 @@ impl Tentative {
             relations: stored_relations(before),
             new_head: after.head.0.cast_signed(),
             new_timestamp_ns: after.last_timestamp_ns,
-            index: self.index as i32,
         }
-    }
-
-    fn message_keys<'a>(&self, one: &'a Prepared<'_>) -> impl Iterator<Item = MessageKeys> + use<'a> {
-        let index = self.index as i32;
-        let conversation = KeyedId(one.conversation);
-        let messages = one.batch.submissions.iter().zip(&one.messages);
-        messages.flat_map(move |(submission, message)| {
-            let client_keys = [message.client_key].into_iter().chain(message.id_key.map(Some));
-            client_keys.map(move |client_key| MessageKeys {
-                index,
-                conversation,
-                message: KeyedId(submission.key.0),
-                client_key: client_key.map(KeyedId),
-            })
-        })
     }
 }
 
@@ -165,24 +139,35 @@ pub(super) async fn commit_cached(
     prepared: &[Prepared<'_>],
     now: AppendTime,
 ) -> Result<Outcomes, StoreError> {
-    let confirmed = move_heads(transaction, prepared, now).await?;
-    if confirmed.is_empty() {
+    let decisions = decide_cached(transaction, prepared, now).await?;
+    if decisions.is_empty() {
         return commit_in(transaction, prepared, now).await;
     }
     let mut decided = vec![None; prepared.len()];
     let mut writes = Writes::default();
     let mut states = Vec::with_capacity(prepared.len());
-    let cached = confirmed.len();
+    let cached = decisions.len();
+    let heads: Vec<HeadMove> = decisions
+        .iter()
+        .map(|decision| decision.row(&prepared[decision.index]))
+        .collect();
+    let mut id_keys = Vec::new();
     for Tentative {
         index,
         before,
         after,
         senders,
         verdicts,
-    } in confirmed
+    } in decisions
     {
         let database = &transaction.database;
         let one = &prepared[index];
+        for key in one.messages.iter().filter_map(|message| message.id_key) {
+            id_keys.push(IdKey {
+                conversation: KeyedId(one.conversation),
+                client_key: KeyedId(key),
+            });
+        }
         writes.add(database, one, &verdicts, &after, Some(&before))?;
         writes.announce(database, one, &verdicts, &after)?;
         let decision = (verdicts.as_slice(), &after);
@@ -200,7 +185,6 @@ pub(super) async fn commit_cached(
             },
         ));
     }
-    write_behind_heads(transaction, writes).await?;
     let others = prepared.iter().zip(&decided).filter(|(_, done)| done.is_none());
     let others: Vec<Prepared<'_>> = others.map(|(one, _)| one.clone()).collect();
     let mut loaded = Vec::new().into_iter();
@@ -209,6 +193,12 @@ pub(super) async fn commit_cached(
         states.extend(others.states);
         loaded = others.outcomes.into_iter();
     }
+    transaction.guard_writes();
+    let id_keys = arrays::values(IdKey::COLUMNS, cells(id_keys));
+    transaction
+        .update_all((&MOVE_HEADS, &TEXT), cells(heads), id_keys)
+        .await?;
+    write_behind_heads(transaction, writes).await?;
     let outcomes = decided
         .into_iter()
         .filter_map(|done| done.or_else(|| loaded.next()));
@@ -226,16 +216,21 @@ async fn cached_states(
     transaction: &mut Transaction,
     prepared: &[Prepared<'_>],
 ) -> Result<Vec<Option<Cached>>, StoreError> {
+    // A retry reads, because the cache may have failed the first attempt.
+    let cache = transaction.database.state_cache();
+    let Some(cache) = cache.filter(|_| transaction.may_assume_fences) else {
+        return Ok(Vec::new());
+    };
+    let now = transaction.database.inner.shared.now();
     let mut states = Vec::with_capacity(prepared.len());
     let mut keys = KeyRows::new();
     for (index, one) in prepared.iter().enumerate() {
         let submissions = || one.batch.submissions.iter();
-        let cached = transaction
-            .database
-            .state_cache()
-            .and_then(|cache| cache.take(&one.batch.conversation, transaction.rewind_epoch()));
-        let cached = cached
-            .filter(|_| !one.batch.is_claim() && submissions().all(|submission| is_ordinary(submission)));
+        let conversation = &one.batch.conversation;
+        let cached = cache
+            .take(conversation, transaction.rewind_epoch())
+            .filter(|_| !one.batch.is_claim() && submissions().all(|submission| is_ordinary(submission)))
+            .filter(|_| !cache.is_isolated(conversation, now));
         if let Some(Cached { senders, .. }) = cached.as_ref().filter(|cached| cached.state.room.is_some()) {
             let mut missing: BTreeSet<_> = submissions()
                 .flat_map(|submission| concerned(submission))
@@ -261,8 +256,8 @@ async fn cached_states(
     Ok(states)
 }
 
-/// Returns the decisions that the database has confirmed. Their conversations are locked and updated.
-async fn move_heads(
+/// Returns the decisions that the cache allows, and takes their fences.
+async fn decide_cached(
     transaction: &mut Transaction,
     prepared: &[Prepared<'_>],
     now: AppendTime,
@@ -284,17 +279,16 @@ async fn move_heads(
         .database
         .planted_admission(crate::sql::planted::PlantedBug::SkipCommitFence, admitted);
     decisions.retain(|decision| admitted[decision.index].is_ok());
-    let mut rows = Vec::with_capacity(decisions.len());
-    let mut keys = Vec::new();
-    for decision in &decisions {
-        let one = &prepared[decision.index];
-        rows.push(decision.row(one).into_cells());
-        keys.extend(decision.message_keys(one).map(MessageKeys::into_cells));
-    }
-    let keys = arrays::values(MessageKeys::COLUMNS, keys);
-    let is_moved = transaction
-        .update_if((&MOVE_HEADS, &TEXT), rows, keys, prepared.len())
-        .await?;
-    decisions.retain(|decision| is_moved[decision.index]);
     Ok(decisions)
+}
+
+/// Returns whether an outcome shows why a commit from the cache would have failed.
+pub(super) fn explains_abort(outcome: &ConversationOutcome) -> bool {
+    match outcome {
+        ConversationOutcome::Done { verdicts, .. } => verdicts
+            .iter()
+            .any(|verdict| matches!(verdict, Verdict::Known(_))),
+        ConversationOutcome::Conflict { .. } => true,
+        ConversationOutcome::Fenced(_) => false,
+    }
 }

@@ -270,15 +270,15 @@ pub(super) fn replacement(
     Replacement::new(database, key, target.form, content, version.0 as i64)
 }
 
-/// Writes the rest of a commit whose conversations are updated already, and whose entries are known to be
-/// new.
+/// Writes the rest of a commit on PostgreSQL whose conversations are updated already. It needs no result, so
+/// all writes can be deferred.
 pub(super) async fn write_behind_heads(
     transaction: &mut Transaction,
     mut writes: Writes,
 ) -> Result<(), StoreError> {
     transaction.record_updated(std::mem::take(&mut writes.again));
-    // Without a conflict clause, which would search each index twice.
-    transaction.insert(std::mem::take(&mut writes.entries)).await?;
+    let mentions = std::mem::take(&mut writes.mentions);
+    transaction.merge(mentions, "ON CONFLICT DO NOTHING").await?;
     Box::pin(write_appended(transaction, writes)).await
 }
 

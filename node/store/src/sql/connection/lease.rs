@@ -99,6 +99,11 @@ impl Lease {
         self
     }
 
+    /// Whether its transaction has not begun on the server.
+    pub(crate) fn is_deferred(&self) -> bool {
+        self.stage == Stage::Deferred
+    }
+
     pub(super) async fn begin(&mut self, isolation: Isolation) -> Result<(), DriverError> {
         let pool = self.pool.clone();
         let connector = pool.connector();
@@ -180,9 +185,10 @@ impl Lease {
         Ok(batch.results(response, &mut self.connection()?.prepared))
     }
 
-    /// Sends the request that contains a deferred `BEGIN`. It is also the connection's liveness check, so it
-    /// gets the full time of a statement only while other connections work.
-    async fn first_request(&mut self, text: String) -> Result<Response, DriverError> {
+    /// Sends the first request of a deferred transaction. It is also the connection's liveness check, so it
+    /// gets the full time of a statement only while other connections work. Discards the connection after
+    /// any error but a rejection.
+    async fn send_first(&mut self, text: String) -> Result<Response, DriverError> {
         let pool = self.pool.clone();
         let limits = pool.connector().limits;
         self.stage = Stage::Open;
@@ -193,16 +199,34 @@ impl Lease {
             outcome = within(limits.response().saturating_sub(limits.connect), &mut running).await;
         }
         drop(running);
-        self.settle(sent, outcome).map_err(|error| {
+        let result = self.settle(sent, outcome);
+        if result.as_ref().is_err_and(|error| !error.is_rejection()) {
+            self.connection = None;
+            pool.evict_idle(sent);
+        }
+        result
+    }
+
+    /// Sends the request that contains a deferred `BEGIN`.
+    async fn first_request(&mut self, text: String) -> Result<Response, DriverError> {
+        self.send_first(text).await.map_err(|error| {
             if error.is_rejection() {
                 return error;
             }
             // Nothing can have been committed, so even a timeout is a broken connection, which the caller
             // replaces.
-            self.connection = None;
-            pool.evict_idle(sent);
             DriverError::new(Fault::Connection, error.to_string())
         })
+    }
+
+    /// Sends a whole transaction as one request, which PostgreSQL commits or rolls back by itself.
+    #[tim_macros::boxed]
+    async fn only_request(&mut self, text: String) -> Result<Response, DriverError> {
+        let result = self.send_first(text).await;
+        if self.connection.is_some() {
+            self.stage = Stage::Idle;
+        }
+        result
     }
 
     /// Runs a quick query outside a transaction.
@@ -234,24 +258,29 @@ impl Lease {
     }
 
     pub(crate) async fn commit(self) -> Result<(), DriverError> {
-        self.commit_after(Vec::new(), String::new()).await
+        self.commit_after(Vec::new(), String::new()).await.map(drop)
     }
 
     /// Returns whether [`Self::commit_after`] may take writes. It may not begin the transaction, because a
     /// connection that broke while it was idle would leave the outcome unknown.
     pub(crate) fn admit_writing_commit(&mut self) -> bool {
-        let is_admitted = self.stage == Stage::Open && self.pool.admit_writing_commit();
+        self.stage == Stage::Open && self.admit_guarded_commit()
+    }
+
+    /// [`Self::admit_writing_commit`] for a commit that may be the transaction's only request.
+    pub(crate) fn admit_guarded_commit(&mut self) -> bool {
+        let is_admitted = self.pool.admit_writing_commit();
         self.remains.commit_sent = is_admitted.then(Instant::now);
         is_admitted
     }
 
     /// Commits in one round trip with small `writes` on PostgreSQL, or with `plain` statements that end in
-    /// semicolons.
+    /// semicolons. Returns the rows of all.
     pub(crate) async fn commit_after(
         mut self,
         writes: Vec<Statement>,
         mut plain: String,
-    ) -> Result<(), DriverError> {
+    ) -> Result<Response, DriverError> {
         if let Some(error) = self.aborted.take() {
             return Err(error);
         }
@@ -260,18 +289,22 @@ impl Lease {
             self.remains.commit_sent = Some(Instant::now());
         }
         let batch = self.write_batch(&mut plain, writes)?;
-        self.end(plain, "COMMIT").await?;
+        let response = if self.is_deferred() && !plain.is_empty() {
+            self.only_request(plain).await?
+        } else {
+            self.end(plain, "COMMIT").await?
+        };
         batch.results(Response::default(), &mut self.connection()?.prepared);
-        Ok(())
+        Ok(response)
     }
 
     pub(crate) async fn rollback(mut self) -> Result<(), DriverError> {
-        self.end(String::new(), "ROLLBACK").await
+        self.end(String::new(), "ROLLBACK").await.map(drop)
     }
 
-    async fn end(&mut self, statements: String, verb: &'static str) -> Result<(), DriverError> {
+    async fn end(&mut self, statements: String, verb: &'static str) -> Result<Response, DriverError> {
         if self.stage == Stage::Deferred {
-            return Ok(());
+            return Ok(Response::default());
         }
         let limit = self.pool.connector().limits.response();
         let sent = *self.pending.insert(Instant::now());
@@ -295,7 +328,7 @@ impl Lease {
             Err(error) if verb == "COMMIT" && error.is_rejection() => {}
             Err(_) => self.connection = None,
         }
-        ended.map(drop)
+        ended
     }
 
     async fn request(

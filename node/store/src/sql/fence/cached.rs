@@ -9,7 +9,7 @@ use std::sync::{MutexGuard, PoisonError};
 use sea_orm::QueryResult;
 use tim_core::id::{Epoch, Slot};
 
-use super::{Access, Fence};
+use super::{Access, FLAG_COPYING, Fence, FenceState, STATE_CLOSING, STATE_OPEN};
 use crate::sql::error::StoreError;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Reader, Transaction};
@@ -72,7 +72,6 @@ impl Transaction {
     /// Queues the query that [`Self::confirms`] checks.
     pub(crate) fn check_fences_later(&self, assumed: Vec<Fence>) {
         if let Some(query) = self.fence_query(&starts(&assumed)) {
-            self.database.count_statement();
             self.pipeline.require_check();
             self.pipeline
                 .push(query.statement(&self.database), Reader::FenceCheck(assumed));
@@ -91,6 +90,33 @@ impl Transaction {
         };
         active_key == self.active_key && assumed.iter().all(|fence| fences.contains(fence))
     }
+}
+
+/// Returns the SQL for the parts of a fence on which a writer decides.
+pub(crate) fn decisive_columns() -> String {
+    format!(
+        "from_slot, to_slot, epoch, state, copying & {FLAG_COPYING}, \
+         CASE WHEN operation IS NULL THEN -1 ELSE moving_from END"
+    )
+}
+
+/// Returns the values of [`decisive_columns`] for a fence that is served.
+pub(crate) fn decisive_values(fence: &Fence) -> [i64; 6] {
+    let state = match fence.state {
+        FenceState::Closing(_) => STATE_CLOSING,
+        _ => STATE_OPEN,
+    };
+    [
+        i64::from(fence.from.0),
+        i64::from(fence.to.0),
+        fence.epoch.0.cast_signed(),
+        i64::from(state),
+        i64::from(fence.copying),
+        fence
+            .moving
+            .as_ref()
+            .map_or(-1, |moving| i64::from(moving.from.0)),
+    ]
 }
 
 fn starts(fences: &[Fence]) -> Vec<Slot> {

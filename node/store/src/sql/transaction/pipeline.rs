@@ -28,6 +28,8 @@ pub(crate) enum Reader {
     Caller(oneshot::Sender<Result<Response, DriverError>>),
     /// The rows must show these fences, which were taken from the cache.
     FenceCheck(Vec<Fence>),
+    /// A write that may become part of a guarded commit, with the number of rows that it must affect.
+    Guard(Option<u64>),
 }
 
 #[derive(Default)]
@@ -39,12 +41,14 @@ struct State {
     /// The number of running calls of [`Transaction::together`].
     joins: usize,
     trips: u32,
-    /// The transaction relies on a fence that no round trip has checked since.
+    /// The transaction relies on a fence, or on a number of rows, that no round trip has checked since.
     has_assumed: bool,
-    /// A fence check has been sent and has not succeeded. Nothing may follow it.
+    /// Such a check has been sent and has not succeeded. Nothing may follow it.
     is_unconfirmed: bool,
     /// Whether a duplicate key means that a concurrent writer was faster.
     may_race: bool,
+    /// See [`Transaction::guard_writes`].
+    is_guarded: bool,
 }
 
 impl State {
@@ -82,6 +86,20 @@ impl Pipeline {
         self.state().has_assumed = true;
     }
 
+    pub(super) fn set_guarded(&self, is_guarded: bool) {
+        self.state().is_guarded = is_guarded;
+    }
+
+    pub(super) fn is_guarded(&self) -> bool {
+        self.state().is_guarded
+    }
+
+    /// Whether checks are queued that a guard may take over.
+    pub(super) fn has_checks_to_guard(&self) -> bool {
+        let state = self.state();
+        state.is_guarded && state.has_assumed && !state.is_unconfirmed
+    }
+
     pub(super) fn take(&self) -> (Vec<Statement>, Vec<Reader>) {
         std::mem::take(&mut self.state().queue).into_iter().unzip()
     }
@@ -89,7 +107,8 @@ impl Pipeline {
     /// Makes an error retryable if an outdated fence or a concurrent writer can explain it.
     pub(super) fn classify(&self, mut error: DriverError) -> DriverError {
         let state = self.state();
-        if (state.is_unconfirmed && error.fault == Fault::Other) || (state.may_race && error.is_duplicate()) {
+        let may_be_outdated = state.is_unconfirmed || (state.is_guarded && error.is_rejection());
+        if (may_be_outdated && error.fault == Fault::Other) || (state.may_race && error.is_duplicate()) {
             error.fault = Fault::Contention;
         }
         error
@@ -97,7 +116,7 @@ impl Pipeline {
 }
 
 fn unconfirmed() -> DriverError {
-    DriverError::new(Fault::Contention, "a cached fence was not confirmed")
+    DriverError::new(Fault::Contention, "a cached value was not confirmed")
 }
 
 impl Transaction {
@@ -137,11 +156,12 @@ impl Transaction {
     }
 
     /// Returns the result of a transaction's body once the database has confirmed the fences on which it is
-    /// based.
+    /// based. After [`Self::guard_writes`], the commit does that.
     pub(crate) async fn confirmed<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         // A read without a transaction is repeated after an error anyway.
         let has_failed = result.is_err() && (self.is_unlocked || self.pipeline.state().is_unconfirmed);
-        if self.pipeline.needs_check() && !has_failed {
+        let is_left_to_commit = result.is_ok() && self.pipeline.is_guarded();
+        if self.pipeline.needs_check() && !has_failed && !is_left_to_commit {
             self.flush().await?;
         }
         result
@@ -190,14 +210,23 @@ impl Transaction {
             self.pipeline.require_check();
         }
         let (statements, readers) = self.pipeline.take();
+        // A caller has counted its own statement.
+        let deferred = readers
+            .iter()
+            .filter(|reader| !matches!(reader, Reader::Caller(_)));
+        self.database
+            .count_statements(deferred.count() + usize::from(lease.is_deferred()));
         let responses = lease.run_all(statements, self.large_reads.has_large_rows()).await;
         let mut responses = responses
             .map_err(|error| self.pipeline.classify(error))
             .and_then(|responses| {
                 for (reader, response) in readers.iter().zip(&responses) {
-                    if let Reader::FenceCheck(assumed) = reader
-                        && !self.confirms(assumed, &response.rows)
-                    {
+                    let is_confirmed = match reader {
+                        Reader::FenceCheck(assumed) => self.confirms(assumed, &response.rows),
+                        Reader::Guard(Some(n_rows)) => response.touched == *n_rows,
+                        Reader::Guard(None) | Reader::Nobody | Reader::Caller(_) => true,
+                    };
+                    if !is_confirmed {
                         return Err(unconfirmed());
                     }
                 }

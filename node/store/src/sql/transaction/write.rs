@@ -125,7 +125,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// Records the rows that [`Self::update_if`] has written, with their new versions.
+    /// Records the rows that [`Self::update_all`] writes, with their new versions.
     pub(crate) fn record_updated<M: Model>(&mut self, rows: Vec<M>) {
         if self.is_copying() {
             self.note_changes(M::table(), &cells(rows));

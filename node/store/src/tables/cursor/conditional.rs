@@ -33,7 +33,7 @@ static MOVE_CURSORS: ConditionalUpdate = ConditionalUpdate {
     condition: "t.position = k.expected",
 };
 
-static TEXT: LazyLock<String> = LazyLock::new(|| MOVE_CURSORS.text(""));
+static TEXT: LazyLock<String> = LazyLock::new(|| MOVE_CURSORS.text_with_indexes());
 
 /// Moves the cursors that are where their callers expect, and returns for each advance whether it was
 /// applied.
@@ -74,6 +74,6 @@ pub(super) async fn move_expected_cursors(
         }
     }
     transaction
-        .update_if((&MOVE_CURSORS, &TEXT), cells(rows), Vec::new(), keys.len())
+        .update_if((&MOVE_CURSORS, &TEXT), cells(rows), keys.len())
         .await
 }

@@ -13,6 +13,7 @@ use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
 use crate::sql::param::params;
 use crate::sql::queries::Query;
+use crate::sql::state_cache::{Cached, SENDERS_MAX};
 use crate::sql::statement::KeyRows;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -40,6 +41,32 @@ pub async fn accounts(
     room_rows(database, conversation, epoch, standings, |member| member.account).await
 }
 
+/// Returns the members of a room that its home has just opened. Their rows join its cached state, so that
+/// their first messages need no read.
+pub async fn accounts_for_home(
+    database: &Database,
+    conversation: &ConversationId,
+    epoch: Epoch,
+) -> Result<Vec<AccountId>, StoreError> {
+    let rewind_epoch = database.high_water_mark().epoch();
+    let cache = database.state_cache();
+    // Taken first, because the rows must not be older than the state.
+    let cached = cache.and_then(|cache| cache.take(conversation, rewind_epoch));
+    let senders_max = if cached.is_some() { SENDERS_MAX } else { 0 };
+    let mut senders = Vec::new();
+    let keep = |member: RoomMember| {
+        if senders.len() < senders_max {
+            senders.push(member.clone());
+        }
+        member.account
+    };
+    let accounts = room_rows(database, conversation, epoch, &[Standing::MEMBER], keep).await?;
+    if let (Some(cache), Some(Cached { state, .. })) = (cache, cached) {
+        cache.extend(rewind_epoch, [(*conversation, Cached { state, senders })]);
+    }
+    Ok(accounts)
+}
+
 /// Returns the rows of all accounts that have, or had, a relation to a room.
 pub async fn members(
     database: &Database,
@@ -55,7 +82,7 @@ async fn room_rows<T>(
     conversation: &ConversationId,
     epoch: Epoch,
     standings: &[Standing],
-    keep: fn(RoomMember) -> T,
+    mut keep: impl FnMut(RoomMember) -> T,
 ) -> Result<Vec<T>, StoreError> {
     let mut accounts = Vec::new();
     let mut behind: Option<RowKey> = None;
