@@ -69,7 +69,20 @@ impl Databases {
         let level = Support::reported(FeatureLevel::SUPPORTED, hold).limit();
         let mut may_lose_commits = names.clone();
         may_lose_commits.retain(|name| self.accepts_commit_loss(name));
-        founding_map(&self.store, &partitioning, &names, level, &may_lose_commits).await
+        founding_map(
+            &self.store,
+            &partitioning,
+            &names,
+            level,
+            &may_lose_commits,
+            self.has_held_data(),
+        )
+        .await
+    }
+
+    /// Returns whether the record of [`Self::record_held_data`] exists.
+    pub(super) fn has_held_data(&self) -> bool {
+        self.held_data.get().is_some_and(HeldData::exists)
     }
 
     /// Records that the cluster exists, so that it never takes empty databases for new ones.

@@ -24,6 +24,10 @@ impl HeldData {
         }
     }
 
+    pub(super) fn exists(&self) -> bool {
+        self.from_operator.exists() || self.beside_key.exists()
+    }
+
     /// Refuses to found a cluster in an empty database if the record exists.
     pub(super) fn check_new(&self, database: &Database) -> Result<(), StoreError> {
         let record = if self.from_operator.exists() {
@@ -41,7 +45,7 @@ impl HeldData {
 
     /// Writes the record, unless it exists.
     pub(super) async fn save(&self) {
-        if self.from_operator.exists() || self.beside_key.exists() {
+        if self.exists() {
             return;
         }
         let path = self.beside_key.clone();

@@ -194,6 +194,17 @@ async fn is_founded(store: &Store, seen: &Seen) -> Result<bool, StoreError> {
     Ok(founded)
 }
 
+/// Returns whether a founding may have stopped between two databases: there are fences, and no database has
+/// been emptied or added since.
+async fn is_founding_interrupted(store: &Store, seen: &Seen) -> Result<bool, StoreError> {
+    for name in &seen.answered {
+        if !migration::has_founding_record(&store.database(name)?).await? {
+            return Ok(false);
+        }
+    }
+    Ok(!seen.fences.is_empty())
+}
+
 /// Returns the map at startup. Founds a new cluster at the feature level `level`, for which all databases
 /// must respond.
 ///
@@ -206,6 +217,7 @@ pub(super) async fn founding_map(
     names: &[DatabaseName],
     level: FeatureLevel,
     may_lose_commits: &[DatabaseName],
+    has_held_data: bool,
 ) -> Result<PartitionMap, StoreError> {
     let mut seen = read_fences(store, names).await;
     // All nodes may have stopped between the two commits of one or more cutovers.
@@ -228,7 +240,9 @@ pub(super) async fn founding_map(
     }
     // Nor is a cluster founded again because the database that holds the missing slots has left the
     // configuration.
-    let founded = is_founded(store, &seen).await?;
+    let mut founded = is_founded(store, &seen).await?;
+    // A node that starts with a partial map records held data even if the founding is incomplete.
+    founded |= has_held_data && !is_founding_interrupted(store, &seen).await?;
     let names: Vec<String> = names.iter().map(ToString::to_string).collect();
     let mut ranges = Vec::new();
     for start in partitioning.ranges(&names) {
@@ -560,9 +574,16 @@ mod tests {
             migration::prepare(&database.unwrap()).await.unwrap();
         }
         let partitioning = tim_config::Partitioning::default();
-        let first = founding_map(&store, &partitioning, &names[..2], FeatureLevel::FLOOR, &[])
-            .await
-            .unwrap();
+        let first = founding_map(
+            &store,
+            &partitioning,
+            &names[..2],
+            FeatureLevel::FLOOR,
+            &[],
+            false,
+        )
+        .await
+        .unwrap();
         for (range, target) in first.ranges().iter().zip(&names[2..]) {
             let plan = Plan {
                 operation: OperationId(format!("to-{target}")),
@@ -588,7 +609,7 @@ mod tests {
                     .unwrap();
             }
         }
-        let map = founding_map(&store, &partitioning, &names, FeatureLevel::FLOOR, &[])
+        let map = founding_map(&store, &partitioning, &names, FeatureLevel::FLOOR, &[], true)
             .await
             .unwrap();
         assert_eq!(map.databases(), [&names[2], &names[3]]);

@@ -162,6 +162,32 @@ async fn empty_database_is_not_written_after_a_restart_of_all_nodes() {
 }
 
 #[tim_macros::scenario]
+async fn emptied_database_is_not_new_in_a_cluster_without_a_control_group() {
+    let mut cluster = TestCluster::start(1, &["d0", "d1"]).await;
+    cluster.terminate(0).await;
+    std::fs::remove_dir_all(cluster.nodes[0].directory.join("state")).unwrap();
+    virtual_time::settle();
+    sqlite::query(&file(&cluster, "d0"), "DELETE FROM tim_bootstrap");
+    // The second database keeps its tables, but loses its fence and the records of the founding.
+    for table in ["tim_bootstrap", "tim_fence", "tim_account_rule WHERE id = -8"] {
+        sqlite::query(&file(&cluster, "d1"), &format!("DELETE FROM {table}"));
+    }
+    cluster.spawn(0);
+    cluster
+        .until_text(0, "/readyz", "the fences do not cover all slots")
+        .await;
+
+    cluster.kill(0);
+    let empty = file(&cluster, "empty");
+    cluster.point_dsn("d1", &empty);
+    cluster.spawn(0);
+    cluster
+        .until_text(0, "/status", "no other database holds slot")
+        .await;
+    assert!(!empty.exists());
+}
+
+#[tim_macros::scenario]
 async fn database_that_a_peer_fills_during_its_check_is_not_reported_as_empty() {
     let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
     // Without d0, the second node cannot decide whether the empty d1 is new.

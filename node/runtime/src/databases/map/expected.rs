@@ -100,7 +100,7 @@ impl Databases {
             return Ok(map.is_some());
         }
         let is_explained = map.is_some_and(|map| seen.is_silent(&map.range_of(slot).database));
-        if !is_explained && is_founded(&self.store, &seen).await? {
+        if !is_explained && (self.has_held_data() || is_founded(&self.store, &seen).await?) {
             Err(migration::empty(
                 database,
                 &format!("is empty, and no other database holds slot {slot}"),
