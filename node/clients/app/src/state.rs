@@ -69,6 +69,9 @@ pub(crate) struct Listed {
     pub(crate) unsent_read_mid: Option<i64>,
     /// Whether the server's unread mark is to be removed with that position.
     pub(crate) removes_mark: bool,
+    /// Set if the unread count after that position is an estimate, which needs a sync.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unread_estimated: bool,
 }
 
 /// The details of a conversation that the server cannot replace.
@@ -133,8 +136,6 @@ pub(crate) struct Live {
     pub(crate) receipts: BTreeMap<String, i64>,
     /// Whether all pages of receipts have been fetched since a timeline was last opened.
     pub(crate) has_all_receipts: bool,
-    /// Set while the unread count after this device's read is an estimate, which its `read` event corrects.
-    pub(crate) is_unread_estimated: bool,
     /// Set once a timeline has requested them.
     pub(crate) pins: Option<Vec<Item>>,
     pub(crate) are_pins_stale: bool,

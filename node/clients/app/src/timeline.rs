@@ -196,23 +196,21 @@ impl Timeline {
                 let unseen = entry.unseen_mentions.iter();
                 position = unseen.fold(newest, |position, mention| position.max(mention.read_mid));
             }
-            let mut is_estimated = false;
             if position > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
-                let exact = exact.filter(|_| newest > entry.read_mid || entry.unread == 0);
-                is_estimated = exact.is_none();
+                listed.is_unread_estimated |= exact.is_none();
                 entry.unread = exact.unwrap_or(unread);
                 entry
                     .unseen_mentions
                     .retain(|mention| mention.read_mid > position);
                 entry.mentions = entry.unseen_mentions.len() as u32;
-                entry.read_mid = position;
-                listed.unsent_read_mid = Some(position).filter(|_| id != ConversationId::System);
+                entry.read_mid = entry.read_mid.max(position);
+                let unsent = listed.unsent_read_mid.max(Some(position));
+                listed.unsent_read_mid = unsent.filter(|_| id != ConversationId::System);
             }
             if std::mem::take(&mut entry.is_marked_unread) {
                 listed.removes_mark = true;
                 listed.unsent_read_mid.get_or_insert(0);
             }
-            state.live.entry(id).or_default().is_unread_estimated |= is_estimated;
             Ok(())
         };
         self.core.shared.write(mark).await

@@ -19,7 +19,7 @@ use crate::{Error, Item, ItemState, Protection, Reaction, Result};
 pub(crate) const END: i64 = i64::MAX;
 /// From here on, a `mid` is a clock. A rewind does not repeat it, but another cluster can choose the same
 /// one.
-const REPLICATED_MID_MIN: i64 = 1 << 32;
+pub(crate) const REPLICATED_MID_MIN: i64 = 1 << 32;
 /// With more changes during one request, its page is ignored and requested again.
 const LOG_MAX: usize = 1000;
 

@@ -168,7 +168,7 @@ impl Link {
     /// Loads a room's read positions along with its newest page. After a reconnect, that takes at most one
     /// request.
     async fn refresh_receipts(&self, id: &ConversationId, before: Option<i64>) -> Result<()> {
-        let (ConversationId::Room { room }, None, name) = (id, before, id.clone()) else {
+        let (ConversationId::Room { .. }, None, name) = (id, before, id.clone()) else {
             return Ok(());
         };
         let plan = move |state: &mut State| {
@@ -177,8 +177,6 @@ impl Link {
         };
         match self.shared.with(plan).await? {
             (false, false) => Ok(()),
-            // They are fetched after the room's `watch`.
-            (true, _) if self.is_shown(room) => Ok(()),
             (_, wants_all) => self.load_receipts(id, wants_all).await,
         }
     }

@@ -53,9 +53,4 @@ impl Link {
         }
         Ok(())
     }
-
-    pub(super) fn is_shown(&self, room: &str) -> bool {
-        let shown = self.shared.shown.borrow();
-        shown.as_ref().and_then(|shown| shown.room.as_deref()) == Some(room)
-    }
 }

@@ -1,12 +1,8 @@
 //! Predicts how this account's read position changes the list, so that most reads need no sync.
 
 use super::{State, UNREAD_MAX};
-use crate::timeline_state::Messages as _;
+use crate::timeline_state::{Messages as _, REPLICATED_MID_MIN};
 use crate::{ConversationId, ItemState, Result};
-
-/// A `mid` from here on is a hybrid logical clock: its conversation is replicated between data centres or
-/// clusters. A read position then does not show which messages it covers.
-const REPLICATED_MID_MIN: i64 = 1 << 32;
 
 impl State {
     /// Returns a conversation's unread count after a read up to `position`, unless only the server knows it.
@@ -16,14 +12,22 @@ impl State {
         };
         let entry = &listed.conversation;
         let end = entry.preview.as_ref().and_then(|it| it.mid).unwrap_or(0);
+        // In a replicated conversation, a position does not show which messages it covers.
         if position.max(end) >= REPLICATED_MID_MIN {
             return Ok(None);
         }
+        if entry.unread == 0 {
+            return Ok(Some(0));
+        }
+        // The preview is erased, so the newest message is unknown.
+        if end == 0 {
+            return Ok(None);
+        }
+        if position >= end {
+            return Ok(Some(0));
+        }
         if position <= entry.read_mid {
             return Ok(Some(entry.unread));
-        }
-        if entry.unread == 0 || position >= end {
-            return Ok(Some(0));
         }
         let stored = self
             .messages(id)
@@ -46,10 +50,8 @@ impl State {
     /// Applies a read position that the server has stored for this account, from any of its devices.
     pub(crate) fn apply_own_read(&mut self, id: &ConversationId, position: i64) -> Result<()> {
         let unread = self.unread_after(id, position)?;
-        let live = self.live.entry(id.clone()).or_default();
-        let was_estimated = std::mem::take(&mut live.is_unread_estimated);
         self.predicted_since_sync.insert(id.clone());
-        self.is_list_stale |= unread.is_none() || was_estimated;
+        self.is_list_stale |= unread.is_none();
         let Some(listed) = &mut self.edit(id)?.listed else {
             return Ok(());
         };
