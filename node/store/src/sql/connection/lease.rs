@@ -185,10 +185,9 @@ impl Lease {
         Ok(batch.results(response, &mut self.connection()?.prepared))
     }
 
-    /// Sends the first request of a deferred transaction. It is also the connection's liveness check, so it
-    /// gets the full time of a statement only while other connections work. Discards the connection after
-    /// any error but a rejection.
-    async fn send_first(&mut self, text: String) -> Result<Response, DriverError> {
+    /// Sends the request that contains a deferred `BEGIN`. It is also the connection's liveness check, so it
+    /// gets the full time of a statement only while other connections work.
+    async fn first_request(&mut self, text: String) -> Result<Response, DriverError> {
         let pool = self.pool.clone();
         let limits = pool.connector().limits;
         self.stage = Stage::Open;
@@ -199,31 +198,30 @@ impl Lease {
             outcome = within(limits.response().saturating_sub(limits.connect), &mut running).await;
         }
         drop(running);
-        let result = self.settle(sent, outcome);
-        if result.as_ref().is_err_and(|error| !error.is_rejection()) {
-            self.connection = None;
-            pool.evict_idle(sent);
-        }
-        result
-    }
-
-    /// Sends the request that contains a deferred `BEGIN`.
-    async fn first_request(&mut self, text: String) -> Result<Response, DriverError> {
-        self.send_first(text).await.map_err(|error| {
+        self.settle(sent, outcome).map_err(|error| {
             if error.is_rejection() {
                 return error;
             }
             // Nothing can have been committed, so even a timeout is a broken connection, which the caller
             // replaces.
+            self.connection = None;
+            pool.evict_idle(sent);
             DriverError::new(Fault::Connection, error.to_string())
         })
     }
 
-    /// Sends a whole transaction as one request, which PostgreSQL commits or rolls back by itself.
+    /// Sends a whole transaction as one request, which PostgreSQL commits or rolls back by itself. It gets
+    /// the full time of a commit, because giving up leaves the outcome unknown.
     #[tim_macros::boxed]
     async fn only_request(&mut self, text: String) -> Result<Response, DriverError> {
-        let result = self.send_first(text).await;
-        if self.connection.is_some() {
+        let limit = self.pool.connector().limits.response();
+        let sent = Instant::now();
+        self.stage = Stage::Open;
+        let result = self.request(limit, text, None).await;
+        if result.as_ref().is_err_and(|error| !error.is_rejection()) {
+            self.connection = None;
+            self.pool.evict_idle(sent);
+        } else {
             self.stage = Stage::Idle;
         }
         result
@@ -462,6 +460,18 @@ mod tests {
             assert_eq!(sent.elapsed() >= LIMITS.statement, other_works);
             tokio::time::resume();
         }
+    }
+
+    #[tokio::test]
+    #[ignore = "needs a database server"]
+    async fn only_request_gets_a_commits_time_on_postgresql() {
+        let running = Server::start(Kind::Postgres).unwrap();
+        let mut silent = new_pool(&running).begin(Isolation::Session).await.unwrap();
+        tokio::time::pause();
+        let sent = Instant::now();
+        let outcome = silent.only_request("SELECT pg_sleep(100)".to_owned()).await;
+        assert_eq!(outcome.err().map(|error| error.fault), Some(Fault::Timeout));
+        assert!(sent.elapsed() >= LIMITS.statement);
     }
 
     #[tokio::test]
