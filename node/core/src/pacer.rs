@@ -6,7 +6,7 @@
 //! - `typing`, `read` and list syncs wait for the next *cycle*, and then share one batch per database. Many
 //!   databases take turns within the cycle, because messages would wait behind all their batches at once.
 //! - Hints for a peer wait for other traffic to it.
-//! - Cursors are saved less often.
+//! - Cursors are saved less often, and with the cycle's read positions.
 
 mod rate;
 #[cfg(test)]
@@ -46,7 +46,8 @@ const BUSY_ACCOUNTS: usize = 24;
 const BUSY_MS: u64 = 3 * WINDOW_MS;
 const LENGTH_MIN_MS: u64 = 250;
 const MS_PER_FURTHER_DATABASE: u64 = 150;
-const LENGTH_MAX_MS: u64 = 1_000;
+/// A confirmation can wait for two cycles, and must be durable within 2 s.
+const LENGTH_MAX_MS: u64 = 850;
 /// More databases than this take turns.
 const TOGETHER_MAX: usize = 8;
 const TURNS: u64 = 20;

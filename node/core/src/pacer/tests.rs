@@ -50,7 +50,7 @@ fn many_databases_take_turns_with_one_batch_per_cycle() {
     let sizes = batches.range(Moment(10_000)..Moment(50_000));
     let sizes: Vec<usize> = sizes.map(|(_, databases)| databases.len()).collect();
     assert!(
-        (39 * 64..=40 * 64).contains(&sizes.iter().sum::<usize>()),
+        (47 * 64..=48 * 64).contains(&sizes.iter().sum::<usize>()),
         "{sizes:?}"
     );
     assert!(sizes.iter().all(|&size| size <= TOGETHER_MAX), "{sizes:?}");
@@ -59,7 +59,7 @@ fn many_databases_take_turns_with_one_batch_per_cycle() {
 
 #[test]
 fn cycle_grows_with_the_databases() {
-    for (databases, length_ms) in [(1, 250), (4, 700), (16, 1_000), (64, 1_000)] {
+    for (databases, length_ms) in [(1, 250), (4, 700), (16, 850), (64, 850)] {
         let mut pacer = Pacer::default();
         let mut starts = BTreeSet::new();
         for (now, account) in requests(256, 400) {

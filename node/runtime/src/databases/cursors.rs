@@ -1,14 +1,14 @@
-//! Advances delivery cursors. Confirmations are batched into one transaction per database.
+//! Advances delivery cursors: how long their updates wait, and what their sessions learn.
 
 use super::Databases;
 use super::reads::{commits_lost, notify};
-use crate::session::Mailbox;
+use crate::session::{Input, Mailbox};
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Seq};
 use tim_core::session::Event;
 use tim_core::time::Moment;
-use tim_store::{Advanced, CursorAdvance, PositionQuery, Priority, StoreError, cursor};
+use tim_store::{Admitted, Advanced, CursorAdvance, PositionQuery};
 use tokio::time::Instant;
 
 /// How long confirmations are batched. A device that disconnects within this time gets its last messages
@@ -16,14 +16,15 @@ use tokio::time::Instant;
 const GATHER: Duration = Duration::from_millis(50);
 /// [`GATHER`] on a busy node, for each database of the cluster. The node thus has a constant budget of
 /// transactions.
-const BUSY_GATHER: Duration = Duration::from_millis(250);
+pub(super) const BUSY_GATHER: Duration = Duration::from_millis(250);
 /// The longest gathering. A node that is busy with cursors withholds the results of updates for the rest of
 /// this period. A session has one update in flight per conversation, so its next one covers all confirmations
 /// since. A crash redelivers them; a session that ends saves them without this delay. Two periods fit into
 /// the default `drain.confirmation_wait_millis`.
 const BUSY_PERIOD: Duration = Duration::from_millis(850);
-/// Most cursors in one transaction.
-const CURSORS_PER_TRANSACTION: usize = 2_000;
+/// During cycles, a session learns of a saved cursor with its next input, or after this time. No update thus
+/// misses a cycle that it needs to be durable within 2 s.
+const QUIET_REPORT: Duration = Duration::from_millis(300);
 /// For this long after a failed transaction, cursors are checked against their conversation's head. The
 /// failure may have been a failover that lost the confirmed entries, and a cursor beyond the head would hide
 /// the next messages.
@@ -34,7 +35,7 @@ const CHECK_HEADS_FOR: Duration = Duration::from_mins(1);
 pub(super) struct LastFailure(parking_lot::Mutex<Option<Instant>>);
 
 impl LastFailure {
-    fn record(&self) {
+    pub(super) fn record(&self) {
         *self.0.lock() = Some(Instant::now());
     }
 
@@ -47,12 +48,7 @@ impl LastFailure {
 #[derive(Debug)]
 pub(super) struct MoveJob {
     mailbox: Arc<Mailbox>,
-    account: AccountId,
-    class: DeviceClass,
-    conversation: ConversationId,
-    epoch: Epoch,
-    from: Seq,
-    to: Seq,
+    pub(super) advance: CursorAdvance,
     /// The rewind epoch under which the session has read its positions.
     rewind_epoch: u64,
     /// The session has ended. If an earlier update of it has advanced the cursor, this one is retried from
@@ -74,32 +70,23 @@ impl Databases {
         let (name, epoch) = self.place(&conversation.0);
         let job = MoveJob {
             mailbox: Arc::clone(mailbox),
-            account,
-            class,
-            conversation,
-            epoch,
-            from,
-            to,
+            advance: CursorAdvance {
+                conversation,
+                epoch,
+                account,
+                class,
+                from,
+                to,
+            },
             rewind_epoch,
             last,
         };
-        let databases = Arc::clone(self);
-        let queues = self.queues(&name);
-        let queue = if last {
-            &queues.last_cursors
-        } else {
-            &queues.cursors
-        };
-        queue.add(job, self.gather(last), CURSORS_PER_TRANSACTION, move |jobs| {
-            let databases = Arc::clone(&databases);
-            let name = name.clone();
-            async move {
-                let is_full = jobs.len() == CURSORS_PER_TRANSACTION;
-                let batch = Priority::Cursor.scope(databases.move_cursors(&name, jobs));
-                databases.registry.watch_batch("confirm", batch).await;
-                // Lets confirmations accumulate for the next transaction.
-                let pause = databases.gather(last);
-                tokio::time::sleep(if is_full { pause.min(BUSY_GATHER) } else { pause }).await;
+        self.queue_positions(&name, |lanes| {
+            if last {
+                // Its client may reconnect at once.
+                lanes.last_cursors.push(job, || GATHER)
+            } else {
+                lanes.cursors.push(job, || self.cursor_gather(&name))
             }
         });
     }
@@ -109,23 +96,32 @@ impl Databases {
         self.pacer.handle().lock().is_busy_with_cursors(now)
     }
 
-    /// Returns the batching delay. It stays short for a session that has ended, whose client may reconnect at
-    /// once.
-    fn gather(&self, last: bool) -> Duration {
-        if !last && (self.is_busy_with_cursors(crate::clock::now()) || self.pacer.is_busy()) {
-            (BUSY_GATHER * self.count() as u32).min(BUSY_PERIOD)
+    /// Returns how long cursors wait from now on. During cycles they wait a little longer than the next
+    /// cycle's read positions, whose transaction then takes them along.
+    pub(super) fn cursor_gather(&self, name: &DatabaseName) -> Duration {
+        let now = crate::clock::now();
+        if self.pacer.is_busy() {
+            let turn = self.pacer.turn(self.count(), name);
+            let start = turn.unwrap_or_else(|| self.pacer.join(self.count()));
+            Duration::from_millis(start.since_ms(now)) + GATHER
+        } else if self.is_busy_with_cursors(now) {
+            self.busy_gather()
         } else {
             GATHER
         }
+    }
+
+    fn busy_gather(&self) -> Duration {
+        (BUSY_GATHER * self.count() as u32).min(BUSY_PERIOD)
     }
 
     /// Returns the jobs whose entries exist in the database, and fails the others.
     #[crate::boxed]
     async fn within_heads(&self, name: &DatabaseName, jobs: Vec<MoveJob>) -> Vec<MoveJob> {
         let query = |job: &MoveJob| PositionQuery {
-            conversation: job.conversation,
-            epoch: job.epoch,
-            account: job.account.clone(),
+            conversation: job.advance.conversation,
+            epoch: job.advance.epoch,
+            account: job.advance.account.clone(),
         };
         let queries: Vec<PositionQuery> = jobs.iter().map(query).collect();
         let positions = self.positions(name, &queries).await;
@@ -135,13 +131,13 @@ impl Databases {
         let mut positions = positions.into_iter().flatten();
         let is_within = |job: &MoveJob| {
             let event = match positions.next() {
-                Some(Ok(position)) if job.to > position.head => {
+                Some(Ok(position)) if job.advance.to > position.head => {
                     self.note_missing_entries(name, &position);
-                    commits_lost(name, job.conversation)
+                    commits_lost(name, job.advance.conversation)
                 }
                 // A fence that rejects the read rejects the move too.
                 Some(_) => return true,
-                None => Event::CursorFailed(job.conversation),
+                None => Event::CursorFailed(job.advance.conversation),
             };
             notify(&job.mailbox, event);
             false
@@ -149,69 +145,58 @@ impl Databases {
         jobs.into_iter().filter(is_within).collect()
     }
 
-    #[crate::boxed]
-    async fn move_cursors(self: &Arc<Self>, name: &DatabaseName, mut jobs: Vec<MoveJob>) {
+    /// Returns the jobs that may be written under this rewind epoch.
+    pub(super) async fn valid_moves(
+        &self,
+        name: &DatabaseName,
+        mut jobs: Vec<MoveJob>,
+        rewind_epoch: u64,
+    ) -> Vec<MoveJob> {
         // These positions may name other entries by now. Their sessions have ended, or discard them.
-        let rewind_epoch = self.rewind_epoch();
         jobs.retain(|job| job.rewind_epoch == rewind_epoch);
-        if self.queues(name).cursor_failure.is_recent() {
-            jobs = self.within_heads(name, jobs).await;
+        if !jobs.is_empty() && self.queues(name).cursor_failure.is_recent() {
+            return self.within_heads(name, jobs).await;
         }
-        if jobs.is_empty() {
-            return;
-        }
-        let advances: Vec<CursorAdvance> = jobs
-            .iter()
-            .map(|job| CursorAdvance {
-                conversation: job.conversation,
-                epoch: job.epoch,
-                account: job.account.clone(),
-                class: job.class,
-                from: job.from,
-                to: job.to,
-            })
-            .collect();
-        let answers = match self.store.database(name) {
-            Ok(database) => {
-                let result = self
-                    .timed(name, cursor::advance_as_of(&database, rewind_epoch, &advances))
-                    .await;
-                self.note(name, &result, true);
-                result
-            }
-            Err(error) => Err(error),
-        };
-        if !matches!(answers, Ok(_) | Err(StoreError::Overloaded { .. })) {
-            self.queues(name).cursor_failure.record();
-        }
-        let mut answers = answers.into_iter().flatten();
+        jobs
+    }
+
+    /// Passes the results to the sessions. A job without one has failed.
+    pub(super) fn finish_moves(
+        self: &Arc<Self>,
+        name: &DatabaseName,
+        jobs: Vec<MoveJob>,
+        answers: Vec<Admitted<Advanced>>,
+    ) {
+        let mut answers = answers.into_iter();
         let mut moved = Vec::with_capacity(jobs.len());
         for job in jobs {
-            let answer = answers.next();
-            if let (true, Some(Ok(Advanced::Elsewhere(cursor)))) = (job.last, &answer)
-                && *cursor > job.from
-            {
-                self.move_on(job, *cursor);
-                continue;
-            }
-            let event = match answer {
+            let CursorAdvance {
+                conversation,
+                from,
+                to,
+                ..
+            } = job.advance;
+            let event = match answers.next() {
                 Some(Ok(Advanced::Moved)) => {
-                    moved.push((job.mailbox, job.conversation, job.to));
+                    moved.push((job.mailbox, conversation, to));
+                    continue;
+                }
+                Some(Ok(Advanced::Elsewhere(cursor))) if job.last && cursor > from => {
+                    if cursor < to {
+                        let CursorAdvance { account, class, .. } = job.advance;
+                        let rest = (cursor, to, job.rewind_epoch);
+                        self.move_cursor(&job.mailbox, account, class, conversation, rest, true);
+                    }
                     continue;
                 }
                 // Cursors only move forward.
-                Some(Ok(Advanced::Elsewhere(cursor))) if cursor < job.from => {
-                    commits_lost(name, job.conversation)
-                }
-                Some(Ok(Advanced::Elsewhere(cursor))) => Event::CursorMoved {
-                    conversation: job.conversation,
-                    cursor,
-                },
+                Some(Ok(Advanced::Elsewhere(cursor))) if cursor < from => commits_lost(name, conversation),
+                Some(Ok(Advanced::Elsewhere(cursor))) => Event::CursorMoved { conversation, cursor },
                 Some(Err(_)) => {
                     self.need_map.notify_one();
-                    Event::CursorFailed(job.conversation)
+                    Event::CursorFailed(conversation)
                 }
-                None => Event::CursorFailed(job.conversation),
+                None => Event::CursorFailed(conversation),
             };
             notify(&job.mailbox, event);
         }
@@ -220,41 +205,31 @@ impl Databases {
             .handle()
             .lock()
             .count_cursors(now, moved.len(), self.count());
-        let delay = self
-            .is_busy_with_cursors(now)
-            .then(|| BUSY_PERIOD - self.gather(false));
-        report_moved(moved, delay);
-    }
-
-    /// Retries a session's last update from the current cursor.
-    fn move_on(self: &Arc<Self>, job: MoveJob, cursor: Seq) {
-        if cursor < job.to {
-            self.move_cursor(
-                &job.mailbox,
-                job.account,
-                job.class,
-                job.conversation,
-                (cursor, job.to, job.rewind_epoch),
-                true,
-            );
+        if self.is_busy_with_cursors(now) {
+            let cycle = self.cycle();
+            let is_quiet = !cycle.is_zero();
+            let gather = if is_quiet { cycle } else { self.busy_gather() };
+            tokio::spawn(report_later(moved, BUSY_PERIOD.saturating_sub(gather), is_quiet));
+        } else {
+            for (mailbox, conversation, cursor) in moved {
+                notify(&mailbox, Event::CursorMoved { conversation, cursor });
+            }
         }
     }
 }
 
-/// Notifies sessions that their cursors are durable, at once or after a delay.
-fn report_moved(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>, delay: Option<Duration>) {
-    let report = move || {
-        for (mailbox, conversation, cursor) in moved {
-            notify(&mailbox, Event::CursorMoved { conversation, cursor });
-        }
-    };
-    if let Some(delay) = delay {
-        tokio::spawn(async move {
-            tokio::time::sleep(delay).await;
-            report();
-        });
-    } else {
-        report();
+/// Tells sessions after a delay that their cursors are durable. A quiet report wakes only the sessions that
+/// get no other input within [`QUIET_REPORT`].
+async fn report_later(moved: Vec<(Arc<Mailbox>, ConversationId, Seq)>, delay: Duration, is_quiet: bool) {
+    tokio::time::sleep(delay).await;
+    for &(ref mailbox, conversation, cursor) in &moved {
+        mailbox.post_quiet(Input::Core(Box::new(Event::CursorMoved { conversation, cursor })));
+    }
+    if is_quiet {
+        tokio::time::sleep(QUIET_REPORT).await;
+    }
+    for (mailbox, ..) in moved {
+        mailbox.flush_quiet();
     }
 }
 
@@ -263,20 +238,21 @@ mod tests {
     use super::*;
     use std::future::poll_fn;
 
-    #[tokio::test]
-    async fn results_are_delayed_only_on_a_busy_node() {
-        let mailbox = Arc::new(Mailbox::default());
-        let moved = |count| vec![(Arc::clone(&mailbox), ConversationId([1; 16]), Seq(1)); count];
-        report_moved(moved(2), None);
-        assert_eq!(mailbox.length(), 2);
-        let mut inputs = Vec::new();
-        poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
-
+    #[tokio::test(start_paused = true)]
+    async fn quiet_report_arrives_with_the_next_input_or_at_its_limit() {
+        let [active, idle] = [(); 2].map(|()| Arc::new(Mailbox::default()));
+        let moved = [&active, &idle].map(|mailbox| (Arc::clone(mailbox), ConversationId([1; 16]), Seq(1)));
         let start = Instant::now();
-        report_moved(moved(3), Some(GATHER));
-        inputs.clear();
-        poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
+        tokio::spawn(report_later(moved.into(), GATHER, true));
+        tokio::time::sleep(GATHER / 2).await;
+        assert_eq!(active.length(), 0);
+        tokio::time::sleep(GATHER).await;
+        notify(&active, Event::Frame);
+        let mut inputs = Vec::new();
+        poll_fn(|context| active.poll_take(context, &mut inputs)).await;
+        assert_eq!(inputs.len(), 2);
+        poll_fn(|context| idle.poll_take(context, &mut inputs)).await;
         assert_eq!(inputs.len(), 3);
-        assert!(start.elapsed() >= GATHER);
+        assert_eq!(start.elapsed(), GATHER + QUIET_REPORT);
     }
 }

@@ -12,7 +12,7 @@ use tim_telemetry::waits::{self, Cause};
 use tokio::time::Instant;
 
 /// Attempts of an operation that a fence refuses.
-const MAP_ATTEMPTS: u32 = 20;
+pub(super) const MAP_ATTEMPTS: u32 = 20;
 /// Wait between attempts, during which a newer map can arrive.
 const MAP_WAIT_MS: u64 = 50;
 
@@ -226,7 +226,7 @@ impl Pending {
 }
 
 #[crate::boxed]
-async fn wait_for_map() {
+pub(super) async fn wait_for_map() {
     let wait = crate::random::jittered_ms(MAP_WAIT_MS);
     let since = Instant::now();
     tokio::time::sleep(std::time::Duration::from_millis(wait)).await;

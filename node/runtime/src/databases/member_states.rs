@@ -1,23 +1,23 @@
-//! Read positions and preferences. Changes that arrive while a transaction runs share the next one.
+//! Read positions and preferences.
 
 use super::Databases;
-use super::forward::forward;
+use super::forward::{MAP_ATTEMPTS, forward, wait_for_map};
 use crate::health::requests;
 use std::sync::Arc;
 use tim_catalogue::{Report, storage};
 use tim_core::conversation::{MemberState, MemberStateChange};
-use tim_core::id::{AccountId, ConversationId, DataCenterNumber};
-use tim_store::{MemberStateId, MemberStateOutcome, Priority, ReceiptPage, member_state};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DatabaseName, Epoch};
+use tim_core::placement;
+use tim_store::{
+    Admitted, MemberStateId, MemberStateOutcome, Priority, ReceiptPage, StoreError, member_state,
+};
 use tokio::sync::oneshot;
-
-/// The most changes in one transaction.
-const CHANGES_PER_TRANSACTION: usize = super::SESSIONS_PER_QUERY_MAX;
 
 /// A change that waits for its database.
 #[derive(Debug)]
 pub(super) struct MemberStateJob {
-    change: (MemberStateId, MemberStateChange),
-    reply: oneshot::Sender<Result<MemberStateOutcome, Report>>,
+    pub(super) change: ((MemberStateId, MemberStateChange), Epoch),
+    pub(super) reply: oneshot::Sender<Result<Admitted<MemberStateOutcome>, Report>>,
 }
 
 forward! {
@@ -57,17 +57,39 @@ impl Databases {
         if let Some(report) = self.write_error_of(&id.conversation) {
             return Err(report);
         }
-        let (name, _) = self.place(&id.conversation.0);
+        let mut attempts = 0;
+        loop {
+            let (database, epoch) = self.place(&id.conversation.0);
+            let attempt = self.commit_member_state(&database, ((id.clone(), change), epoch));
+            let refused = match attempt.await? {
+                Ok(outcome) => return Ok(outcome),
+                Err(refused) => refused,
+            };
+            self.need_map.notify_one();
+            attempts += 1;
+            if attempts >= MAP_ATTEMPTS {
+                let slot = placement::slot(&id.conversation.0);
+                let error = StoreError::FenceRefused {
+                    database,
+                    slot,
+                    refused,
+                };
+                return Err(error.report());
+            }
+            wait_for_map().await;
+        }
+    }
+
+    async fn commit_member_state(
+        self: &Arc<Self>,
+        name: &DatabaseName,
+        change: ((MemberStateId, MemberStateChange), Epoch),
+    ) -> Result<Admitted<MemberStateOutcome>, Report> {
         let (reply, outcome) = oneshot::channel();
-        let job = MemberStateJob {
-            change: (id, change),
-            reply,
-        };
-        let databases = Arc::clone(self);
-        let queue = Arc::clone(&self.queues(&name).member_states);
-        queue.add(job, self.first_gather(), CHANGES_PER_TRANSACTION, move |jobs| {
-            let databases = Arc::clone(&databases);
-            async move { Priority::Cursor.scope(databases.commit_member_states(jobs)).await }
+        self.queue_positions(name, |lanes| {
+            lanes
+                .states
+                .push(MemberStateJob { change, reply }, || self.first_gather())
         });
         let stopped = || {
             Report::new(
@@ -75,33 +97,14 @@ impl Databases {
                 "the node stopped during the transaction",
             )
         };
-        let call = self.begin_call(&name);
+        let call = self.begin_call(name);
         let result = outcome.await.unwrap_or_else(|_| Err(stopped()));
         call.end(result.is_ok());
         match &result {
-            Ok(_) => requests::note_result(&name, None),
-            Err(report) => requests::note_error(&name, report),
+            Ok(_) => requests::note_result(name, None),
+            Err(report) => requests::note_error(name, report),
         }
         result
-    }
-
-    #[crate::boxed]
-    async fn commit_member_states(&self, jobs: Vec<MemberStateJob>) {
-        // Skipping abandoned requests bounds the queue by the number of callers that still wait.
-        let awaited = jobs.into_iter().filter(|job| !job.reply.is_closed());
-        let (changes, replies): (Vec<_>, Vec<_>) = awaited.map(|job| (job.change, job.reply)).unzip();
-        let now_ms = crate::clock::wall_ms();
-        let result = self
-            .of_each(
-                &changes,
-                |(id, _)| &id.conversation.0[..],
-                |database, changes| async move { member_state::change(&database, &changes, now_ms).await },
-            )
-            .await;
-        for (index, reply) in replies.into_iter().enumerate() {
-            let outcome = result.as_ref().map(|outcomes| outcomes[index]);
-            drop(reply.send(outcome.map_err(Report::clone)));
-        }
     }
 
     /// Merges member states from another data centre.

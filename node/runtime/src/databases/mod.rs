@@ -49,6 +49,7 @@ mod memberships;
 mod network;
 mod new_classes;
 mod old_snapshot;
+mod position_queue;
 mod presence;
 mod push;
 mod reachability;
@@ -93,10 +94,8 @@ use crate::health::HealthRegistry;
 use crate::health::requests;
 use crate::pacer::SharedPacer;
 use arc_swap::ArcSwap;
-use cursors::MoveJob;
 use declared::Declared;
 use health::{DatabaseHealth, Evidence};
-use member_states::MemberStateJob;
 use reads::FetchJob;
 use stats::StatsCache;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -185,11 +184,8 @@ struct Queues {
     checks: Arc<Batcher<UndeliveredJob>>,
     repairs: Arc<Batcher<FetchJob>>,
     fetches: Arc<Batcher<FetchJob>>,
-    cursors: Arc<Batcher<MoveJob>>,
-    /// The final cursor updates of sessions that have ended.
-    last_cursors: Arc<Batcher<MoveJob>>,
+    positions: position_queue::PositionQueue,
     cursor_failure: cursors::LastFailure,
-    member_states: Arc<Batcher<MemberStateJob>>,
     relationships: relationships::Queues,
     mailboxes: mailboxes::Queues,
     inbox: inbox::Reads,
@@ -204,11 +200,8 @@ impl Default for Queues {
             checks: Arc::new(Batcher::new(1)),
             repairs: Arc::new(Batcher::new(1)),
             fetches: Arc::new(Batcher::new(reads::FETCH_WORKERS)),
-            // One worker: each transaction carries all confirmations since the previous one.
-            cursors: Arc::new(Batcher::new(1)),
-            last_cursors: Arc::new(Batcher::new(1)),
+            positions: position_queue::PositionQueue::default(),
             cursor_failure: cursors::LastFailure::default(),
-            member_states: Arc::new(Batcher::new(1)),
             relationships: relationships::Queues::default(),
             mailboxes: mailboxes::Queues::default(),
             inbox: inbox::Reads::default(),

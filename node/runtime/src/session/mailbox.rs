@@ -27,6 +27,8 @@ struct Inner {
     closed: bool,
     /// Whether the session takes `inputs` now. Not set while all of them are deferred.
     is_due: bool,
+    /// Whether a [`Mailbox::flush`] will follow for `inputs`.
+    is_deferred: bool,
 }
 
 impl Inner {
@@ -55,14 +57,32 @@ impl Mailbox {
         Ok(())
     }
 
-    /// Queues an input until the next [`Self::post`] or [`Self::flush`]. Returns whether it is the only one.
+    /// Queues an input until the next [`Self::post`] or [`Self::flush`]. Returns whether the caller must
+    /// schedule that flush.
     pub(super) fn post_deferred(&self, input: Input) -> Result<bool, Input> {
         let mut inner = self.inner.lock();
         if inner.closed {
             return Err(input);
         }
         inner.push(input);
-        Ok(inner.inputs.len() == 1)
+        Ok(!inner.is_due && !std::mem::replace(&mut inner.is_deferred, true))
+    }
+
+    /// Queues an input that the session takes with its next one. The caller must call [`Self::flush_quiet`]
+    /// later.
+    pub(crate) fn post_quiet(&self, input: Input) {
+        let mut inner = self.inner.lock();
+        if !inner.closed {
+            inner.push(input);
+        }
+    }
+
+    /// Wakes the session for its quiet inputs, unless a deferred one will soon do that.
+    pub(crate) fn flush_quiet(&self) {
+        let is_deferred = self.inner.lock().is_deferred;
+        if !is_deferred {
+            self.flush();
+        }
     }
 
     /// Wakes the session if it has deferred inputs.
@@ -97,6 +117,7 @@ impl Mailbox {
         let mut inner = self.inner.lock();
         let rung = self.rung.swap(false, Ordering::AcqRel);
         if std::mem::take(&mut inner.is_due) {
+            inner.is_deferred = false;
             if inputs.is_empty() {
                 // Hands the buffer over instead of copying; the idle session keeps none.
                 std::mem::swap(&mut inner.inputs, inputs);

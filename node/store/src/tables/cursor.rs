@@ -2,6 +2,7 @@
 //! last.
 
 mod conditional;
+mod positions;
 
 use std::collections::HashMap;
 
@@ -23,7 +24,7 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::ids::CursorId;
 use crate::tables::owed::{self, Subject};
-use conditional::move_expected_cursors;
+pub use positions::{SavedPositions, save_positions};
 
 /// One cursor update.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +52,7 @@ pub enum Advanced {
 
 /// The condition under which an existing cursor moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rule {
+enum Rule {
     /// It is at [`CursorAdvance::from`].
     Local,
     /// It is behind [`CursorAdvance::to`], which this data centre has confirmed.
@@ -73,37 +74,23 @@ pub async fn advance(
     database: &Database,
     advances: &[CursorAdvance],
 ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
-    write(database, advances, Rule::Local).await
+    let saved = database.transact(Access::Write, async |transaction| {
+        positions::save_in(transaction, advances, &[]).await
+    });
+    Ok(saved.await?.cursors)
 }
 
-/// [`advance`] for positions that were read under a rewind epoch.
-///
-/// # Errors
-/// [`StoreError::ServerChanged`] after a later rewind, when the positions may name other entries.
-pub async fn advance_as_of(
+/// Applies the cursors that another data centre has confirmed.
+pub(crate) async fn merge(
     database: &Database,
-    rewind_epoch: u64,
     advances: &[CursorAdvance],
+    from: DataCenterNumber,
 ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
     database
         .transact(Access::Write, async |transaction| {
-            if transaction.rewind_epoch() > rewind_epoch {
-                return Err(database.server_changed());
-            }
-            transaction.written.needs_no_receipt = true;
-            write_in(transaction, advances, Rule::Local).await
-        })
-        .await
-}
-
-pub(crate) async fn write(
-    database: &Database,
-    advances: &[CursorAdvance],
-    rule: Rule,
-) -> Result<Vec<Admitted<Advanced>>, StoreError> {
-    database
-        .transact(Access::Write, async |transaction| {
-            write_in(transaction, advances, rule).await
+            let rows = member_keys(transaction, advances);
+            let is_moved = vec![false; advances.len()];
+            write_in(transaction, advances, &rows, &is_moved, Rule::Foreign(from)).await
         })
         .await
 }
@@ -139,32 +126,26 @@ const HELD_COLUMNS: Projection<3> = Projection([
     Selected::Big("m.version"),
 ]);
 
+/// Reads and writes the cursors, except those that the transaction has moved already.
 async fn write_in(
     transaction: &mut Transaction,
     advances: &[CursorAdvance],
+    rows: &[MemberKey],
+    is_moved: &[bool],
     rule: Rule,
 ) -> Result<Vec<Admitted<Advanced>>, StoreError> {
-    let rows: Vec<MemberKey> = advances
-        .iter()
-        .map(|advance| member_key(transaction, advance))
-        .collect();
-    let uses: Vec<_> = rows
-        .iter()
-        .zip(advances)
-        .map(|(key, advance)| (key.slot, advance.epoch))
-        .collect();
-    let is_moved = match (transaction.engine(), rule) {
-        (Engine::Postgres, Rule::Local) => move_expected_cursors(transaction, advances, &rows, &uses).await?,
-        _ => vec![false; advances.len()],
-    };
+    if advances.is_empty() {
+        return Ok(Vec::new());
+    }
+    let uses: Vec<_> = slots_and_epochs(rows, advances).collect();
     let (admitted, [members]) = transaction
         .admit_and_read(&uses, Access::Write, |transaction, is_read| {
-            [member_query(transaction, &rows, |place| {
+            [member_query(transaction, rows, |place| {
                 is_read(place) && !is_moved[place]
             })]
         })
         .await?;
-    let held = members_held(transaction, &rows, &members);
+    let held = members_held(transaction, rows, &members);
     let mut held = held.map_err(|error| transaction.database.error(error))?;
     let mut writes: HashMap<MemberKey, Held> = HashMap::with_capacity(rows.len());
     let mut moved = Vec::new();
@@ -225,14 +206,21 @@ async fn owe_cursors(
     owed::mark_changed(transaction, &subjects, informed).await
 }
 
-fn member_key(transaction: &Transaction, advance: &CursorAdvance) -> MemberKey {
+fn member_keys(transaction: &Transaction, advances: &[CursorAdvance]) -> Vec<MemberKey> {
     let keys = transaction.database.keys();
-    MemberKey {
+    let key = |advance: &CursorAdvance| MemberKey {
         slot: placement::slot(&advance.conversation.0),
         conversation: keys.conversation(&advance.conversation),
         account: keys.account(&advance.account),
         class: advance.class.0,
-    }
+    };
+    advances.iter().map(key).collect()
+}
+
+fn slots_and_epochs(rows: &[MemberKey], advances: &[CursorAdvance]) -> impl Iterator<Item = (Slot, Epoch)> {
+    rows.iter()
+        .zip(advances)
+        .map(|(key, advance)| (key.slot, advance.epoch))
 }
 
 /// Returns the query that locks and reads the selected member rows in key order.

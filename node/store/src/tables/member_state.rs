@@ -5,7 +5,7 @@
 
 mod position;
 mod receipts;
-mod write;
+pub(super) mod write;
 
 use tim_core::conversation::MemberState;
 use tim_core::id::Epoch;

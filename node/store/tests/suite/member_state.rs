@@ -3,10 +3,13 @@
 use bytes::Bytes;
 use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
-use tim_core::id::{AccountId, ConversationId, DataCenterNumber, Mid};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq};
 use tim_core::inbox::Visibility;
 use tim_store::owed::{self, OwedKind, Subject};
-use tim_store::{HistoryQuery, MemberStateId, MemberStateOutcome, erase, history, member_state};
+use tim_store::{
+    Advanced, CursorAdvance, HistoryQuery, MemberStateId, MemberStateOutcome, cursor, erase, history,
+    member_state,
+};
 
 use crate::inbox::details;
 use crate::replication::site::{Site, now_ns};
@@ -16,6 +19,7 @@ use crate::support::{EPOCH, Engine, Fresh, Pair, account, append_one, on_every_e
 on_every_engine!(
     batch_of_changes_is_validated_and_applied_in_order,
     damaged_state_fails_only_its_own_account,
+    states_and_cursors_share_a_transaction_despite_a_stale_cursor,
     concurrent_first_changes_are_both_kept,
     receipts_are_paged_and_list_current_members_only,
     states_converge_between_data_centers_and_are_relayed_once,
@@ -342,4 +346,36 @@ async fn history_pages_both_ways_past_cleared_messages_but_keeps_late_ones(engin
     for site in [&east, &west] {
         assert_eq!(visible(site, &bob).await, "eg");
     }
+}
+
+async fn states_and_cursors_share_a_transaction_despite_a_stale_cursor(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let pair = Pair::new("alice", "bob");
+    pair.befriend(&database).await;
+    let advance = |class, from, to| CursorAdvance {
+        conversation: pair.id,
+        epoch: EPOCH,
+        account: pair.other.clone(),
+        class: DeviceClass(class),
+        from: Seq(from),
+        to: Seq(to),
+    };
+    let first = [advance(1, 0, 1), advance(2, 0, 1)];
+    cursor::advance(&database, &first).await.unwrap();
+
+    let advances = [advance(1, 1, 2), advance(2, 0, 2), advance(3, 0, 2)];
+    let reader = id(pair.id, &pair.other);
+    let changes = [((reader.clone(), read(Mid(2))), EPOCH)];
+    let saved = cursor::save_positions(&database, 0, &advances, &changes, 1).await;
+    let saved = saved.unwrap();
+    let expected = [Advanced::Moved, Advanced::Elsewhere(Seq(1)), Advanced::Moved];
+    assert_eq!(saved.cursors, expected.map(Ok));
+    assert!(matches!(
+        saved.states[..],
+        [Ok(MemberStateOutcome::Applied { .. })]
+    ));
+    assert_eq!(fresh.sum("position", "tim_member").await, "5");
+    let stored = member_state::find_many(&database, &[(reader, EPOCH)]).await;
+    assert_eq!(stored.unwrap().remove(0).unwrap().unwrap().read, Mid(2));
 }

@@ -221,10 +221,11 @@ async fn concurrent_nodes_declare_one_rewind(engine: Engine) {
     let epoch = rewind(&fresh, &nodes[0]).await;
     let advances = advance(&pair, 3);
     for database in [&nodes[0], &idle] {
-        assert_server_changed(cursor::advance_as_of(database, declared[0].epoch, &advances).await);
+        let saved = cursor::save_positions(database, declared[0].epoch, &advances, &[], 0).await;
+        assert_server_changed(saved);
     }
-    let moved = cursor::advance_as_of(&idle, epoch, &advances).await.unwrap();
-    assert_eq!(moved, [Ok(Advanced::Moved)]);
+    let saved = cursor::save_positions(&idle, epoch, &advances, &[], 0).await;
+    assert_eq!(saved.unwrap().cursors, [Ok(Advanced::Moved)]);
 }
 
 async fn new_process_finds_lost_commits_only_through_a_saved_mark(engine: Engine) {

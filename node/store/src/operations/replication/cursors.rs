@@ -17,7 +17,7 @@ use crate::sql::queries::Query;
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows, signed};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::cursor::{self, CursorAdvance, Rule};
+use crate::tables::cursor::{self, CursorAdvance};
 use crate::tables::ids::CursorId;
 use crate::tables::replica::{self, RECORD_COLUMNS};
 
@@ -94,7 +94,7 @@ pub async fn merge_cursors(
     let is_merged = |one: Admitted<Translated>| one.map(|one| !matches!(one, Translated::Missing));
     let mut merged: Vec<_> = translated.into_iter().map(is_merged).collect();
     if !advances.is_empty() {
-        let advanced = cursor::write(database, &advances, Rule::Foreign(from)).await?;
+        let advanced = cursor::merge(database, &advances, from).await?;
         for (index, advanced) in indexes.into_iter().zip(advanced) {
             merged[index] = advanced.map(|_| true);
         }

@@ -3,14 +3,12 @@
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
-use tim_core::id::{Epoch, Slot};
-
 use super::{CursorAdvance, MemberKey};
+use crate::sql::admit::Admitted;
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::conditional::ConditionalUpdate;
 use crate::sql::entity::MEMBER;
 use crate::sql::error::StoreError;
-use crate::sql::fence::Access;
 use crate::sql::model::{Cells as _, cells, columns};
 use crate::sql::transaction::Transaction;
 
@@ -41,16 +39,11 @@ static TEXT: LazyLock<String> = LazyLock::new(|| MOVE_CURSORS.text_with_indexes(
 /// Skips advances that share a cursor, which must be applied in order, and ranges that are being copied,
 /// whose change records need the row's version.
 pub(super) async fn move_expected_cursors(
-    transaction: &mut Transaction,
+    transaction: &Transaction,
     advances: &[CursorAdvance],
     keys: &[MemberKey],
-    uses: &[(Slot, Epoch)],
+    admitted: &[Admitted<()>],
 ) -> Result<Vec<bool>, StoreError> {
-    let admitted = transaction.admit(uses, Access::Write).await?;
-    #[cfg(feature = "planted-bugs")]
-    let admitted = transaction
-        .database
-        .planted_admission(crate::sql::planted::PlantedBug::SkipCursorFence, admitted);
     let mut counts: HashMap<&MemberKey, usize> = HashMap::with_capacity(keys.len());
     for key in keys {
         *counts.entry(key).or_default() += 1;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use sea_orm::QueryResult;
 use tim_catalogue::Cause;
 use tim_core::conversation::{MemberState, MemberStateChange, Replica, VersionVector};
-use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq};
+use tim_core::id::{DataCenterNumber, Epoch, Mid, Seq, Slot};
 use tim_core::journal::{Invalidation, Kind, Target, member_key};
 use tim_core::placement;
 
@@ -114,13 +115,17 @@ impl Update {
     }
 }
 
-struct Item<'a> {
+pub(crate) struct Item<'a> {
     id: &'a MemberStateId,
     wanted: Wanted<2>,
     update: Update,
 }
 
 impl Item<'_> {
+    pub(crate) fn slot_and_epoch(&self) -> (Slot, Epoch) {
+        (self.wanted.slot, self.wanted.epoch)
+    }
+
     /// In a room, no other member's summary covers the state.
     fn invalidation(&self, newest: Option<Newest>) -> Invalidation {
         let mut key = placement::hash(&self.id.conversation.0);
@@ -144,12 +149,20 @@ pub async fn change(
     changes: &[((MemberStateId, MemberStateChange), Epoch)],
     now_ms: i64,
 ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
+    apply(database, &local_items(database, changes, now_ms), None).await
+}
+
+pub(crate) fn local_items<'a>(
+    database: &Database,
+    changes: &'a [((MemberStateId, MemberStateChange), Epoch)],
+    now_ms: i64,
+) -> Vec<Item<'a>> {
     let items = changes.iter().map(|((id, change), epoch)| Item {
         id,
         wanted: wanted_state(database, id, *epoch),
         update: Update::Local(*change, now_ms),
     });
-    apply(database, &items.collect::<Vec<_>>(), None).await
+    items.collect()
 }
 
 /// Merges states from the peer `from`. Only a state that changes becomes owed to the other peers, so relaying
@@ -189,20 +202,31 @@ async fn apply(
         .await
 }
 
-async fn apply_in(
+pub(crate) async fn apply_in(
     transaction: &mut Transaction,
     items: &[Item<'_>],
     informed: Option<DataCenterNumber>,
 ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
-    let uses: Vec<_> = items
-        .iter()
-        .map(|item| (item.wanted.slot, item.wanted.epoch))
-        .collect();
-    let (admitted, [states, conversations]) = transaction
+    let uses: Vec<_> = items.iter().map(Item::slot_and_epoch).collect();
+    let (admitted, found) = transaction
         .admit_and_read(&uses, Access::Write, |transaction, is_read| {
             update_queries(transaction, items, is_read)
         })
         .await?;
+    Box::pin(apply_to_rows(transaction, items, admitted, found, informed)).await
+}
+
+/// Applies the admitted items to the results of [`update_queries`].
+pub(crate) async fn apply_to_rows(
+    transaction: &mut Transaction,
+    items: &[Item<'_>],
+    admitted: Vec<Admitted<()>>,
+    [states, conversations]: [Vec<QueryResult>; 2],
+    informed: Option<DataCenterNumber>,
+) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
+    if items.is_empty() {
+        return Ok(Vec::new());
+    }
     let newest: HashMap<usize, Newest> = HashMap::from_iter(transaction.database.decode_all(&conversations)?);
     let mut states: Vec<(usize, Option<(Sealed, i64)>)> = transaction.database.decode_all(&states)?;
     if reads_together(transaction, items) {
@@ -302,7 +326,7 @@ fn reads_together(transaction: &Transaction, items: &[Item<'_>]) -> bool {
 }
 
 /// Returns the queries that lock the states in key order, and that read their conversations.
-fn update_queries(
+pub(crate) fn update_queries(
     transaction: &Transaction,
     items: &[Item<'_>],
     is_read: &dyn Fn(usize) -> bool,
