@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-YW2SPDES.js";import"./chunk-QCSNNFTE.js";import"./chunk-BUW5QQ2V.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
