@@ -271,7 +271,8 @@ export class TimelineView implements Timeline {
       if (this.#window.hasNewer || this.#window.isMoving) this.#window.showNewest();
     }
     const isMember = chat.summary?.invited === false;
-    if (isMember && !this.#isMember) this.#error = undefined;
+    // The server refuses both history and receipts until this account has joined.
+    if (isMember && !this.#isMember && this.#error) [this.#error, this.#hasReceipts] = [undefined, false];
     this.#isMember = isMember;
     if (chat.shown > 0) {
       if (chat.isLoaded) this.#window.follow();
