@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 pub use self::streams::StreamWriter;
 use crate::connection::Core;
 use crate::diff::{Step, diff};
-use crate::state::{Span, State, UNREAD_MAX};
+use crate::state::{Span, State};
 use crate::store::files::{self, NewFile};
 use crate::timeline_state::{Action, END, Input, Messages as _, Unsent};
 use crate::{
@@ -177,43 +177,10 @@ impl Timeline {
     /// Like [`Self::mark_read`], but leaves the messages after `mid` unread.
     pub async fn mark_read_up_to(&self, mid: i64) -> Result<()> {
         let id = self.id.clone();
-        let mark = move |state: &mut State| {
-            let me = &state.account.id;
-            let mut later = state
-                .messages(&id)
-                .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?;
-            later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
-            let unread = later.len() as u32;
-            let newest = state.edit(&id)?.timeline.newest.min(mid);
-            let exact = state.unread_after(&id, newest)?;
-            let Some(listed) = &mut state.edit(&id)?.listed else {
-                return Ok(());
-            };
-            let entry = &mut listed.conversation;
-            let mut position = newest;
-            // An edit that adds a mention can follow the last message.
-            if entry.preview.as_ref().and_then(|preview| preview.mid) <= Some(newest) {
-                let unseen = entry.unseen_mentions.iter();
-                position = unseen.fold(newest, |position, mention| position.max(mention.read_mid));
-            }
-            if position > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
-                listed.is_unread_estimated |= exact.is_none();
-                entry.unread = exact.unwrap_or(unread);
-                entry
-                    .unseen_mentions
-                    .retain(|mention| mention.read_mid > position);
-                entry.mentions = entry.unseen_mentions.len() as u32;
-                entry.read_mid = entry.read_mid.max(position);
-                let unsent = listed.unsent_read_mid.max(Some(position));
-                listed.unsent_read_mid = unsent.filter(|_| id != ConversationId::System);
-            }
-            if std::mem::take(&mut entry.is_marked_unread) {
-                listed.removes_mark = true;
-                listed.unsent_read_mid.get_or_insert(0);
-            }
-            Ok(())
-        };
-        self.core.shared.write(mark).await
+        self.core
+            .shared
+            .write(move |state| state.mark_read(&id, mid))
+            .await
     }
 
     /// Returns the saved draft, or an empty text.

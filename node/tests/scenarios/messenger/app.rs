@@ -75,6 +75,12 @@ async fn files_receipts_streams_contacts_and_fetches_work() {
 }
 
 #[tim_macros::scenario]
+async fn room_watched_before_joining_gets_its_receipts() {
+    let nodes = Box::pin(Nodes::start(1)).await;
+    Box::pin(features::receipts_after_joining(&nodes.ports())).await;
+}
+
+#[tim_macros::scenario]
 async fn directory_and_default_rooms_work() {
     let config = "[directory]\nenabled = true\nsearches_per_minute = 0\ndefault_rooms = [\"General\"]";
     let cluster = Box::pin(TestCluster::start_with(1, &["d0"], config)).await;

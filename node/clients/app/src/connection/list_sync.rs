@@ -133,24 +133,7 @@ impl Link {
             is_mispredicted |= is_rejected(self.client().mark_read(&chat, mid).await)?;
         }
         let id = id.clone();
-        let done = move |state: &mut State| {
-            // The server's entry is unchanged, so a sync with a token would omit it. A rewind has its own
-            // reload.
-            state.must_reload_list |= is_mispredicted && !state.account.is_rewind_recent;
-            let mut must_sync = is_mispredicted;
-            if let Some(listed) = &mut state.edit(&id)?.listed {
-                listed.removes_mark &= !removes_mark;
-                listed
-                    .unsent_read_mid
-                    .take_if(|pending| *pending == mid && !listed.removes_mark);
-                // A position that has not moved causes no event.
-                if listed.unsent_read_mid.is_none() {
-                    must_sync |= std::mem::take(&mut listed.is_unread_estimated);
-                }
-            }
-            state.is_list_stale |= must_sync;
-            Ok(())
-        };
+        let done = move |state: &mut State| state.finish_read(&id, mid, removes_mark, is_mispredicted);
         self.shared.write(done).await
     }
 }

@@ -1,7 +1,7 @@
 //! Predicts how this account's read position changes the list, so that most reads need no sync.
 
 use super::{State, UNREAD_MAX};
-use crate::timeline_state::{Messages as _, REPLICATED_MID_MIN};
+use crate::timeline_state::{END, Messages as _, REPLICATED_MID_MIN};
 use crate::{ConversationId, ItemState, Result};
 
 impl State {
@@ -47,6 +47,70 @@ impl State {
         Ok(is_exact.then_some(later.min(entry.unread)))
     }
 
+    /// Applies this device's read up to `mid`, and queues the position for the server.
+    pub(crate) fn mark_read(&mut self, id: &ConversationId, mid: i64) -> Result<()> {
+        let me = &self.account.id;
+        let mut later = self
+            .messages(id)
+            .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?;
+        later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
+        let unread = later.len() as u32;
+        let newest = self.edit(id)?.timeline.newest.min(mid);
+        let exact = self.unread_after(id, newest)?;
+        let Some(listed) = &mut self.edit(id)?.listed else {
+            return Ok(());
+        };
+        let entry = &mut listed.conversation;
+        let mut position = newest;
+        // An edit that adds a mention can follow the last message.
+        if entry.preview.as_ref().and_then(|preview| preview.mid) <= Some(newest) {
+            let unseen = entry.unseen_mentions.iter();
+            position = unseen.fold(newest, |position, mention| position.max(mention.read_mid));
+        }
+        if position > entry.read_mid || (mid == END && newest > 0 && entry.unread > 0) {
+            listed.is_unread_estimated |= exact.is_none();
+            entry.unread = exact.unwrap_or(unread);
+            entry
+                .unseen_mentions
+                .retain(|mention| mention.read_mid > position);
+            entry.mentions = entry.unseen_mentions.len() as u32;
+            entry.read_mid = entry.read_mid.max(position);
+            let unsent = listed.unsent_read_mid.max(Some(position));
+            listed.unsent_read_mid = unsent.filter(|_| *id != ConversationId::System);
+        }
+        if std::mem::take(&mut entry.is_marked_unread) {
+            listed.removes_mark = true;
+            listed.unsent_read_mid.get_or_insert(0);
+        }
+        Ok(())
+    }
+
+    /// Applies the server's response to a queued position. A rejected one is mispredicted.
+    pub(crate) fn finish_read(
+        &mut self,
+        id: &ConversationId,
+        mid: i64,
+        removes_mark: bool,
+        is_mispredicted: bool,
+    ) -> Result<()> {
+        // The server's entry is unchanged, so a sync with a token would omit it. A rewind has its own
+        // reload.
+        self.must_reload_list |= is_mispredicted && !self.account.is_rewind_recent;
+        let mut must_sync = is_mispredicted;
+        if let Some(listed) = &mut self.edit(id)?.listed {
+            listed.removes_mark &= !removes_mark;
+            listed
+                .unsent_read_mid
+                .take_if(|pending| *pending == mid && !listed.removes_mark);
+            // A position that has not moved causes no event.
+            if listed.unsent_read_mid.is_none() {
+                must_sync |= std::mem::take(&mut listed.is_unread_estimated);
+            }
+        }
+        self.is_list_stale |= must_sync;
+        Ok(())
+    }
+
     /// Applies a read position that the server has stored for this account, from any of its devices.
     pub(crate) fn apply_own_read(&mut self, id: &ConversationId, position: i64) -> Result<()> {
         let unread = self.unread_after(id, position)?;
@@ -70,57 +134,4 @@ impl State {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::Value;
-
-    use super::*;
-    use crate::Item;
-    use crate::timeline_state::Message;
-
-    fn from_bob(mid: i64) -> Item {
-        Item {
-            sender: "bob".to_owned(),
-            id: mid,
-            mid: Some(mid),
-            state: ItemState::Sent,
-            ..Item::default()
-        }
-    }
-
-    #[test]
-    fn shared_read_vectors_hold() {
-        let vectors: Value = serde_json::from_str(include_str!("../../../vectors/reads.json")).unwrap();
-        let directory = tempfile::TempDir::new().unwrap();
-        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
-        for case in vectors["cases"].as_array().unwrap() {
-            let name = case["name"].as_str().unwrap();
-            let id = ConversationId::Room {
-                room: name.to_owned(),
-            };
-            let synced = |field: &str| case["synced"][field].as_i64().unwrap();
-            let entry = &mut state
-                .edit(&id)
-                .unwrap()
-                .listed
-                .get_or_insert_default()
-                .conversation;
-            entry.preview = Some(from_bob(synced("end")));
-            entry.unread = u32::try_from(synced("unread")).unwrap();
-            entry.read_mid = synced("readMid");
-            for mid in case["received"].as_array().unwrap() {
-                let mid = mid.as_i64().unwrap();
-                let message = Message {
-                    mid,
-                    item: from_bob(mid),
-                    is_hidden: false,
-                };
-                state.deliver(&id, message).unwrap();
-            }
-            state.apply_own_read(&id, case["read"].as_i64().unwrap()).unwrap();
-            let unread = state.local[&id].listed.as_ref().unwrap().conversation.unread;
-            let must_sync = std::mem::take(&mut state.is_list_stale);
-            let predicted = (!must_sync).then_some(u64::from(unread));
-            assert_eq!(predicted, case["unread"].as_u64(), "{name}");
-        }
-    }
-}
+mod tests;

@@ -360,3 +360,27 @@ pub(crate) async fn reconnect_round_trips(ports: &[u16]) -> u32 {
     }
     round_trips
 }
+
+/// The server refuses the receipts that follow `watch`, so they must come with the history.
+pub(crate) async fn receipts_after_joining(ports: &[u16]) {
+    let directory = tempfile::TempDir::new().unwrap();
+    let network = || Network::start(ports, Duration::ZERO);
+    let mut alice = Box::pin(Device::new("alice", &directory.path().join("alice"), network())).await;
+    let mut bob = Box::pin(Device::new("bob", &directory.path().join("bob"), network())).await;
+    let room = alice.messenger.create_room("garden".into(), false).await.unwrap();
+    let id = ConversationId::Room { room: room.clone() };
+    bob.messenger.watch(Some(id.clone()));
+    alice.show(vec![id.clone()]).await;
+    let view = &alice.views[0];
+    view.timeline.send(Outgoing::text("hello")).await.unwrap();
+    let item = last(view, &ItemState::Sent, "hello").await;
+    view.timeline.mark_read().await.unwrap();
+    // This waits for the server to store the position, so that no event reports it to Bob.
+    alice.messenger.mark_unread(id.clone()).await.unwrap();
+
+    bob.messenger.join_room(room).await.unwrap();
+    bob.show(vec![id]).await;
+    let screen = until(&bob.views[0], |screen| !screen.details.receipts.is_empty()).await;
+    assert_eq!(screen.details.receipts[0].account, alice.account);
+    assert_eq!(Some(screen.details.receipts[0].mid), item.mid);
+}
