@@ -44,7 +44,8 @@ pub async fn remove_traces(
             let slot = Cell::Number(placement::slot(&conversation.0).0.into());
             let conversation_key = Cell::bytes(&database.keys().conversation(conversation));
             transaction.note_deletions(&ROOM_MEMBER, &[vec![slot, conversation_key, Cell::bytes(key)]]);
-            for table in [&MEMBER, &MEMBER_STATE, &ROOM_MEMBER] {
+            // States before cursors, as `cursor::save_positions` locks them.
+            for table in [&MEMBER_STATE, &MEMBER, &ROOM_MEMBER] {
                 let condition = "slot = ? AND conversation = ? AND account = ?";
                 let mut values = transaction.conversation_key(conversation);
                 values.push(param(key));
@@ -233,8 +234,8 @@ async fn remove_conversation_in(
     let of_addresses = [&LOGGED_RECORD, &ROOM].into_iter().filter(|_| is_signed);
     for table in of_addresses.chain([
         &ROOM_MEMBER,
-        &MEMBER,
         &MEMBER_STATE,
+        &MEMBER,
         &TRIMMED,
         &SEGMENT_ACCOUNT,
         &SEGMENT_PROGRESS,
