@@ -255,4 +255,18 @@ mod tests {
         assert_eq!(inputs.len(), 3);
         assert_eq!(start.elapsed(), GATHER + QUIET_REPORT);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn report_to_a_settling_session_is_not_quiet() {
+        let mailbox = Arc::new(Mailbox::default());
+        let (settled, _) = tokio::sync::oneshot::channel();
+        assert!(mailbox.post(Input::Settle(settled)).is_ok());
+        let mut inputs = Vec::new();
+        poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
+        let moved = vec![(Arc::clone(&mailbox), ConversationId([1; 16]), Seq(1))];
+        let start = Instant::now();
+        tokio::spawn(report_later(moved, GATHER, true));
+        poll_fn(|context| mailbox.poll_take(context, &mut inputs)).await;
+        assert_eq!((inputs.len(), start.elapsed()), (2, GATHER));
+    }
 }

@@ -29,6 +29,8 @@ struct Inner {
     is_due: bool,
     /// Whether a [`Mailbox::flush`] will follow for `inputs`.
     is_deferred: bool,
+    /// Whether a drain waits for the session, which then takes quiet inputs at once.
+    is_settling: bool,
 }
 
 impl Inner {
@@ -46,6 +48,11 @@ impl Mailbox {
         let mut inner = self.inner.lock();
         if inner.closed {
             return Err(input);
+        }
+        match input {
+            Input::Settle(_) => inner.is_settling = true,
+            Input::Resume => inner.is_settling = false,
+            _ => {}
         }
         inner.push(input);
         inner.is_due = true;
@@ -72,7 +79,10 @@ impl Mailbox {
     /// later.
     pub(crate) fn post_quiet(&self, input: Input) {
         let mut inner = self.inner.lock();
-        if !inner.closed {
+        if inner.is_settling {
+            drop(inner);
+            let _ = self.post(input);
+        } else if !inner.closed {
             inner.push(input);
         }
     }
