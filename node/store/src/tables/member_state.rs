@@ -28,7 +28,7 @@ use crate::tables::ids::MemberStateId;
 
 pub(crate) use position::read_position;
 pub use receipts::{MAX_RECEIPTS, ReceiptPage, receipts};
-pub use write::{MemberStateOutcome, change, merge};
+pub use write::{MemberStateOutcome, merge};
 
 /// Returns member states in order; `None` for one without a row, or with a damaged one.
 pub async fn find_many(

@@ -141,9 +141,7 @@ async fn change(database: &Database, pair: &Pair, account: &AccountId, read: Mid
         pinned: Some(true),
         ..MemberStateChange::default()
     };
-    tim_store::member_state::change(database, &[((id, change), EPOCH)], 1)
-        .await
-        .unwrap();
+    member_state::save(database, &[((id, change), EPOCH)], 1).await;
 }
 
 fn messages(pair: &Pair, count: usize, text: &[u8]) -> Vec<Submission> {

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::conversation::{MemberState, MemberStateChange, RoomOperation};
-use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Mid, Seq};
+use tim_core::id::{AccountId, ConversationId, DataCenterNumber, DeviceClass, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
 use tim_store::owed::{self, OwedKind, Subject};
 use tim_store::{
-    Advanced, CursorAdvance, HistoryQuery, MemberStateId, MemberStateOutcome, cursor, erase, history,
-    member_state,
+    Admitted, Advanced, CursorAdvance, Database, HistoryQuery, MemberStateId, MemberStateOutcome, cursor,
+    erase, history, member_state,
 };
 
 use crate::inbox::details;
@@ -47,13 +47,22 @@ pub(crate) fn pin(pinned: bool) -> MemberStateChange {
     }
 }
 
+pub(crate) async fn save(
+    database: &Database,
+    changes: &[((MemberStateId, MemberStateChange), Epoch)],
+    now_ms: i64,
+) -> Vec<Admitted<MemberStateOutcome>> {
+    let saved = cursor::save_positions(database, 0, &[], changes, now_ms).await;
+    saved.unwrap().states
+}
+
 pub(crate) async fn change(
     site: &Site,
     changes: Vec<(MemberStateId, MemberStateChange)>,
 ) -> Vec<MemberStateOutcome> {
     let changes: Vec<_> = changes.into_iter().map(|change| (change, site.epoch)).collect();
-    let outcomes = member_state::change(&site.database, &changes, now_ns() / 1_000_000).await;
-    outcomes.unwrap().into_iter().map(Result::unwrap).collect()
+    let outcomes = save(&site.database, &changes, now_ns() / 1_000_000).await;
+    outcomes.into_iter().map(Result::unwrap).collect()
 }
 
 pub(crate) async fn read_up_to(site: &Site, pair: &Pair, account: &AccountId, mid: Mid) {

@@ -159,9 +159,7 @@ impl Site {
             )
         };
         let changes: Vec<_> = accounts.iter().map(change).collect();
-        tim_store::member_state::change(&self.database, &changes, 1)
-            .await
-            .unwrap();
+        member_state::save(&self.database, &changes, 1).await;
     }
 
     async fn keep_newest(&self, count: u64) {

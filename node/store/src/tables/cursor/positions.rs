@@ -27,8 +27,9 @@ pub struct SavedPositions {
     pub states: Vec<Admitted<MemberStateOutcome>>,
 }
 
-/// Combines [`advance`](super::advance) and [`change`](crate::member_state::change). The cursors were read
-/// under `rewind_epoch`.
+/// Does what [`advance`](super::advance) does, for cursors that were read under `rewind_epoch`. Also applies
+/// changes of member states in order, which the caller has authorised. `now_ms` is the wall clock in Unix
+/// milliseconds. Safe to repeat.
 ///
 /// # Errors
 /// [`StoreError::ServerChanged`] after a later rewind, when the cursors may name other entries.

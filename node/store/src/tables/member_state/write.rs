@@ -142,16 +142,6 @@ impl Item<'_> {
 /// A state and its stored version, which is 0 without a row.
 type Held = (MemberState, i64);
 
-/// Applies requested changes in order; `now_ms` is the wall clock in Unix milliseconds. The caller has
-/// authorised them. Safe to repeat.
-pub async fn change(
-    database: &Database,
-    changes: &[((MemberStateId, MemberStateChange), Epoch)],
-    now_ms: i64,
-) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
-    apply(database, &local_items(database, changes, now_ms), None).await
-}
-
 pub(crate) fn local_items<'a>(
     database: &Database,
     changes: &'a [((MemberStateId, MemberStateChange), Epoch)],
@@ -178,7 +168,7 @@ pub async fn merge(
         wanted: wanted_state(database, id, *epoch),
         update: Update::Foreign(*state),
     });
-    apply(database, &items.collect::<Vec<_>>(), Some(from)).await
+    merge_items(database, &items.collect::<Vec<_>>(), from).await
 }
 
 /// Returns the events that a local read position covers if it is late enough.
@@ -190,14 +180,14 @@ fn arrived(database: &Database, replica: Option<&Replica>, newest: Option<Newest
     }
 }
 
-async fn apply(
+async fn merge_items(
     database: &Database,
     items: &[Item<'_>],
-    informed: Option<DataCenterNumber>,
+    from: DataCenterNumber,
 ) -> Result<Vec<Admitted<MemberStateOutcome>>, StoreError> {
     database
         .transact(Access::Write, async |transaction| {
-            apply_in(transaction, items, informed).await
+            apply_in(transaction, items, Some(from)).await
         })
         .await
 }

@@ -17,7 +17,7 @@ use tim_store::import::{self, ConversationImport, Gap, ImportOptions};
 use tim_store::packing::{self, Policy};
 use tim_store::{
     Database, EntriesAfter, HistoryQuery, Keep, PageShape, PositionQuery, Removal, Retention, append,
-    attachment, erase, gap, history, live, load, member_state, message, migration, retention, skip,
+    attachment, erase, gap, history, live, load, message, migration, retention, skip,
 };
 
 use super::{EAGER, carrier, erase_account, forms};
@@ -323,7 +323,7 @@ impl Model {
             EPOCH,
         )];
         for database in &self.databases {
-            member_state::change(database, &changes, 1).await.unwrap();
+            crate::member_state::save(database, &changes, 1).await;
         }
     }
 

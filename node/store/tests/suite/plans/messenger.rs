@@ -34,7 +34,7 @@ async fn mark_read(database: &Database, pairs: &[Pair], mid: Mid) {
         .flat_map(ids)
         .map(|id| ((id, change), EPOCH))
         .collect();
-    member_state::change(database, &changes, 1).await.unwrap();
+    crate::member_state::save(database, &changes, 1).await;
 }
 
 fn ids(pair: &Pair) -> [MemberStateId; 2] {

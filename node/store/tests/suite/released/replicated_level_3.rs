@@ -85,8 +85,8 @@ async fn check_replicated_room(database: &Database, facts: &Facts) {
         read: Some(draft),
         ..MemberStateChange::default()
     };
-    let outcomes = member_state::change(database, &[((id(judy), read), EPOCH)], 0).await;
-    let MemberStateOutcome::Applied { after, .. } = outcomes.unwrap().remove(0).unwrap() else {
+    let mut outcomes = crate::member_state::save(database, &[((id(judy), read), EPOCH)], 0).await;
+    let MemberStateOutcome::Applied { after, .. } = outcomes.remove(0).unwrap() else {
         panic!("the read position was refused")
     };
     for seen in [state.seen, after.seen] {
