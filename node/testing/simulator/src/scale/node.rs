@@ -331,8 +331,8 @@ impl Cluster {
                 }
             }
         }
-        // One transaction for read positions, and one for cursors.
+        // Read positions and cursors share a transaction.
         let written = BTreeSet::from_iter(waiting.iter().map(|(_, conversation)| database_of(conversation)));
-        self.work.batches += synced.len() + 2 * written.len();
+        self.work.batches += synced.len() + written.len();
     }
 }

@@ -79,8 +79,8 @@ fn messages_and_faults_cost_no_more_at_16_and_64_nodes_than_at_4() {
         cost
     });
     for (databases, [items, calls]) in [1_u64, 4, 16].into_iter().zip(costs) {
-        // The cycle grows at most to four times its length. Beyond that, a database costs each node up to
-        // five calls a second: a poll, and the four of a cycle.
+        // The cycle grows at most to 850 ms. Beyond four databases, each costs a node up to five calls a
+        // second: a poll, and three in each cycle.
         let cycles = (5 * databases.saturating_sub(4)) as f64 / BUSY as f64;
         assert!(
             items <= 1.35 * costs[0][0] && calls <= 1.35 * costs[0][1] + cycles,
