@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-4SXOLWHS.js";import"./chunk-HEBN2Y3S.js";import"./chunk-4UKBLVHP.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
