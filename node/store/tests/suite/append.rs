@@ -472,7 +472,7 @@ async fn postgres_scans_no_table_or_conversation() {
         )
     };
     crate::support::until("the counts arrive", || async {
-        fresh.sql(&counted("idx_scan")).await.parse::<u64>().unwrap() > 60
+        fresh.sql(&counted("n_tup_ins")).await.parse::<u64>().unwrap() > 20 * 51
     })
     .await;
     assert_eq!(fresh.sql(&counted("seq_tup_read")).await, "0");

@@ -76,8 +76,8 @@ async fn retries_are_found_by_index_with_plans_of_an_empty_table() {
         .windows(2)
         .filter(|lines| lines[0].contains(" on tim_message"))
         .collect();
-    // Both indexes serve a commit that reads, a commit from the cache, and an attachment.
-    assert_eq!(scans.len(), 6, "{plans:#?}");
+    // Both indexes serve a commit that reads and an attachment. A commit from the cache needs only one.
+    assert_eq!(scans.len(), 5, "{plans:#?}");
     for lines in scans {
         let is_search = lines[1].contains("Index Cond: ((conversation =") && lines[1].contains(" AND ");
         assert!(is_search && !lines[0].contains("pkey"), "{plans:#?}");
