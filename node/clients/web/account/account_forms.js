@@ -1,6 +1,6 @@
 // Changing the password.
 
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { lastingLogin, savedSignOn } from "../shared/storage.js";

@@ -2,7 +2,7 @@
 
 import { addThisDevice, RECOVERY_FIELD } from "../encryption/encryption_forms.js";
 import { panels, signOn as signOnFlow } from "../on_demand.js";
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { findProvider } from "../shared/server.js";

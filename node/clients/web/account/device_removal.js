@@ -1,7 +1,8 @@
 // Removing another device. An account and its address share their devices, but not their keys.
 
 import { addThisDevice, RECOVERY_FIELD, resetIdentity } from "../encryption/encryption_forms.js";
-import { confirmed, showForm } from "../shared/dialogs.js";
+import { confirmed } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { button, element } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 

@@ -1,7 +1,7 @@
 // Gives an account a display name after its login. Without one, others see its ID.
 
 import { NAME_CHARACTERS_MAX } from "../contacts/people.js";
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 

@@ -1,6 +1,7 @@
 // Linking a provider's identity and an account. The user proves both.
 
-import { showForm, showMenu } from "../shared/dialogs.js";
+import { showMenu } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { labelOf, providers } from "../shared/server.js";
@@ -12,7 +13,7 @@ import { link, reauthenticate } from "./sign_on.js";
 const PASSWORD = { name: "password", label: t`Password`, password: "current-password" };
 const PASSWORD_ENDS = t`The password then stops working, unless this server keeps passwords.`;
 
-/** @param {string} text @param {import("../shared/dialogs.js").Field[]} fields */
+/** @param {string} text @param {import("../shared/form_dialog.js").Field[]} fields */
 const form = (text, fields) => ({
   title: t`Link a login`,
   label: t`Continue`,

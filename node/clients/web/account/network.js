@@ -2,13 +2,13 @@
 
 import { alertWhileAway } from "./alerts.js";
 import { deviceName } from "./device_name.js";
-import { askForDisplayName } from "./display_name.js";
-import { confirmed, showForm } from "../shared/dialogs.js";
+import { confirmed } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { button, element, setText, toast } from "../shared/dom.js";
 import { createIdentity, RECOVERY_FIELD } from "../encryption/encryption_forms.js";
 import { attempt, describe, movedText } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { recovery } from "../on_demand.js";
+import { panels, recovery } from "../on_demand.js";
 import { hostName } from "../shared/server.js";
 import { deviceId } from "../shared/storage.js";
 import { hasPush, subscribe } from "./push.js";
@@ -108,7 +108,8 @@ export class AddressSession {
     if (!this.chat) {
       await this.#askToJoin();
       // An address has its own profile. Without a name, its requests show only its key.
-      if (this.chat) await attempt(askForDisplayName(this.chat));
+      const { chat } = this;
+      if (chat) await attempt(panels().then(({ askForDisplayName }) => askForDisplayName(chat)));
     }
     return this.chat;
   }

@@ -4,8 +4,9 @@ import { displayAddress, type NetworkCluster, TimError } from "@timcluster/clien
 import { addressOf } from "../../typescript/src/network.ts";
 import { hostsOfKey, keyWithHosts, logInWithKey } from "../../typescript/src/recovery.ts";
 import type { Chat } from "../chat.js";
-import { showForm, showSheet } from "../shared/dialogs.js";
+import { showSheet } from "../shared/dialogs.js";
 import { button, element, saveFile, toast } from "../shared/dom.js";
+import { showForm } from "../shared/form_dialog.js";
 import { t } from "../shared/i18n.js";
 import { hostName, socketUrl, tenant } from "../shared/server.js";
 import { storeLogin } from "../shared/storage.js";

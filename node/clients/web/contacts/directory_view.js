@@ -1,7 +1,8 @@
 // The dialog that finds people and open rooms, and the same results inside a form.
 
 import { choiceList } from "../conversations/pickers.js";
-import { showForm, showSheet } from "../shared/dialogs.js";
+import { showSheet } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { arrowKeys, button, drawAvatar, element, setText, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";

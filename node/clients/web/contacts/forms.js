@@ -1,6 +1,6 @@
 // The forms that start a conversation or add a member.
 
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element, find, setText } from "../shared/dom.js";
 import { prepareDevice } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";

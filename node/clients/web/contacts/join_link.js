@@ -1,6 +1,7 @@
 // The confirmation that an invitation link opens. Opening a link must not join by itself.
 
-import { showForm, showSheet } from "../shared/dialogs.js";
+import { showSheet } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { drawAvatar, element, setText } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";

@@ -1,6 +1,7 @@
 // The forms that change a profile or a room, or create an invitation link. Each needs the server, so they load on demand.
 
-import { showForm, showSheet } from "../shared/dialogs.js";
+import { showSheet } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { button, copyLink, drawAvatar, element, setText } from "../shared/dom.js";
 import { dateAndTime } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
@@ -9,7 +10,7 @@ import { NAME_CHARACTERS_MAX } from "./people.js";
 import { avatarUrl } from "../media/photos.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Field } from "../shared/dialogs.js" */
+/** @import { Field } from "../shared/form_dialog.js" */
 
 const [HOUR, DAY] = [3600, 86_400];
 

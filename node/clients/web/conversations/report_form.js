@@ -1,7 +1,7 @@
 // The dialog that reports a message, an account or a room to the administrators.
 
 import { TimError } from "@timcluster/client";
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 
@@ -28,7 +28,7 @@ const REASONS = {
 export function showReport(chat, conversation, message, isCurrent = () => true) {
   const options = Object.entries(REASONS).map(([value, label]) => element("option", { value }, label));
   const reasons = element("select", { name: "reason", required: true }, element("option"), ...options);
-  /** @type {import("../shared/dialogs.js").Field[]} */
+  /** @type {import("../shared/form_dialog.js").Field[]} */
   const fields = [{ name: "comment", label: t`Comment (optional)`, optional: true, maxLength: COMMENT_LENGTH_MAX }];
   let scope = t`They get no messages with it.`;
   if (message) scope = t`They get this message, and no others.`;

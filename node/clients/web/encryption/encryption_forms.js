@@ -1,7 +1,8 @@
 // The dialogs of end-to-end encryption: setting up, adding and removing devices, and comparing fingerprints.
 
 import { deviceName } from "../account/device_name.js";
-import { confirmed, showForm, showSheet } from "../shared/dialogs.js";
+import { confirmed, showSheet } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { button, element, saveFile, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 

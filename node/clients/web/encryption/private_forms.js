@@ -1,6 +1,7 @@
 // The dialogs of private contacts: inviting, accepting, and the actions in a contact's details.
 
-import { confirmed, showForm, showSheet } from "../shared/dialogs.js";
+import { confirmed, showSheet } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { button, copyLink, element, setText } from "../shared/dom.js";
 import { prepareDevice, showFingerprints } from "./encryption_forms.js";
 import { attempt } from "../shared/errors.js";

@@ -1,7 +1,7 @@
 // A message's picture, voice message, audio or file.
 
 import "../shared/styles.js";
-import { showPicture } from "../shared/dialogs.js";
+import { showDialog } from "../shared/dialogs.js";
 import { button, element, icon, isShowable, saveFile, toast, watchIdle } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { fileSize } from "../shared/format.js";
@@ -117,4 +117,14 @@ function audioPlayer(name, source) {
   }
   const play = button(icon("play"), () => attempt(start()), { className: "icon", ariaLabel: t`Play ${name}` });
   return play;
+}
+
+/**
+ * @param {string} url
+ * @param {string} name
+ */
+function showPicture(url, name) {
+  const close = button(icon("close"), () => dialog.close(), { className: "icon", ariaLabel: t`Close` });
+  const dialog = showDialog("viewer", name, close, element("img", { src: url, alt: name }));
+  dialog.addEventListener("click", () => dialog.close());
 }

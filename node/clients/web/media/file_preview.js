@@ -1,7 +1,7 @@
 // Shows files before they are sent.
 
 import { fileLabel, PICTURE, PICTURE_PIXELS_MAX } from "./attachment_view.js";
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element, isShowable } from "../shared/dom.js";
 import { fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";

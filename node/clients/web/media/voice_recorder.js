@@ -1,7 +1,7 @@
 // Records a voice message.
 
 import "../shared/styles.js";
-import { showForm } from "../shared/dialogs.js";
+import { showForm } from "../shared/form_dialog.js";
 import { element, find, setText } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { duration } from "../shared/format.js";

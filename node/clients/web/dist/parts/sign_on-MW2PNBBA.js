@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-T4FDY2DD.js";import"./chunk-TG5LPSZD.js";import"./chunk-ZTES77DA.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
