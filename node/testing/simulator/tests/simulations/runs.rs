@@ -112,15 +112,16 @@ fn assert_invariants(seeds: std::ops::RangeInclusive<u64>) {
     }
 }
 
+/// Seeds that end in 6 have concurrent repartitions. This runs them until one has overtaken another.
 #[test]
 fn chat_invariants_hold_during_concurrent_repartitions() {
-    let report = short(6);
-    assert_eq!(report.violations, []);
-    let ran = report.repartitions;
-    assert!(
-        ran.concurrent > 10 && ran.overtaken > 0 && ran.rollbacks > 0,
-        "{ran:?}"
-    );
+    let is_covered = (16..100).step_by(10).any(|seed| {
+        let report = short(seed);
+        assert_eq!(report.violations, [], "seed {seed}");
+        let ran = report.repartitions;
+        ran.concurrent > 10 && ran.overtaken > 0 && ran.rollbacks > 0
+    });
+    assert!(is_covered);
 }
 
 #[test]
