@@ -23,10 +23,10 @@ const NAME: &str = "message_is_encoded_once_per_form_and_allocates_little";
 const MEMBERS: [&str; 10] = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j"];
 const MESSAGES: usize = 32;
 /// Both include the clients and a ping. Each message has a commit and a batch of its own.
-const ALLOCATIONS_PER_DELIVERY_MAX: usize = 15;
-const ALLOCATIONS_PER_DIRECT_MESSAGE_MAX: usize = 365;
+const ALLOCATIONS_PER_DELIVERY_MAX: usize = 8;
+const ALLOCATIONS_PER_DIRECT_MESSAGE_MAX: usize = 350;
 /// A direct message with its `typing` and `read`, including the clients.
-const ALLOCATIONS_PER_APP_MESSAGE_MAX: usize = 3_000;
+const ALLOCATIONS_PER_APP_MESSAGE_MAX: usize = 880;
 /// The ledger of telemetry that this variable enables allocates for each measurement.
 const LEDGER: &str = "TIM_TEST_TELEMETRY";
 
