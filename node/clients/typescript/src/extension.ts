@@ -264,6 +264,10 @@ export interface Response {
 export const toTarget = ({ account, room }: Conversation): Target =>
   account === undefined ? { room } : { peer: toAccount(account) };
 
+/** The `room` of a `watch`. For what is no conversation it is invalid, so the node refuses that as in other requests. */
+export const toWatchedRoom = (conversation?: Conversation): string | undefined =>
+  conversation && conversation.account === undefined ? (conversation.room ?? "") : undefined;
+
 export const fromTarget = ({ peer = "", room }: Target): Conversation =>
   room === undefined ? { account: peer } : { room };
 

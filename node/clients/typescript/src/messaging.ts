@@ -28,6 +28,7 @@ import {
   toHistoryMessage,
   toSummary,
   toTarget,
+  toWatchedRoom,
 } from "./extension.ts";
 import { httpUrl } from "./http.ts";
 import {
@@ -270,12 +271,12 @@ export class Messaging extends Session {
   }
 
   /**
-   * Names the room that the app shows, if any. This connection then receives other accounts' `typing` and `read` events
-   * only for that room and for direct conversations. Repeat it after each login, and fetch the room's `receipts` after it.
+   * Names the conversation that the app shows, if any. This connection then receives other accounts' `typing` and `read`
+   * events only for it and for direct conversations. Repeat it after each login, and fetch a room's `receipts` after it.
    * A node of 0.8.0 rejects it, and keeps sending all events.
    */
-  async watch(room?: string): Promise<void> {
-    await this.request("watch", { room });
+  async watch(conversation?: Conversation): Promise<void> {
+    await this.request("watch", { room: toWatchedRoom(conversation) });
   }
 
   /** Uploads a file for one message in this conversation. Pass the result to `send` as `attachment`. */

@@ -56,3 +56,35 @@ test("a watch is repeated after a temporary error", async (context) => {
   await respond("watch", { error: { code: 5104 } });
   assert.equal((await frame(98, isOp("watch"), 1)).room, "r");
 });
+
+test("both layers watch a conversation, and a bare room ID does not pass for none", async (context) => {
+  const { messenger, socket, sent, respond } = await open(context, memoryStorage());
+  socket.answer();
+  await messenger.online();
+  const values = [ROOM, { account: "bob", room: "r" }, "r", undefined];
+  for (const [index, value] of values.entries()) {
+    messenger.watch(value);
+    await respond("watch", {}, 2 * index);
+    await Promise.all([messenger.client.watch(value), respond("watch", {}, 2 * index + 1)]);
+  }
+  assert.deepEqual(watched(sent), ["r", "r", undefined, undefined, "", "", undefined, undefined]);
+});
+
+test("rapid switching fetches receipts once, for the room that is shown last", async (context) => {
+  const { messenger, socket, sent, frame, respond } = await open(context, memoryStorage());
+  const rooms = [ROOM, { room: "s" }];
+  socket.answer();
+  for (const [index, room] of rooms.entries()) {
+    messenger.timeline(room).subscribe(() => {});
+    await respond("history", { messages: [] }, index);
+    await respond("receipts", receipts(1), index);
+  }
+  await tick();
+  for (let call = 0; call < 41; call++) messenger.watch(rooms[call % 2]);
+  await respond("watch", {});
+  await frame(98, isOp("receipts"), 2);
+  await tick();
+  assert.deepEqual(watched(sent), ["r"]);
+  const fetched = requests(sent, "receipts").map(({ room }) => room);
+  assert.deepEqual(fetched, ["r", "s", "r"]);
+});

@@ -2,7 +2,7 @@
 
 import { toAccount } from "../address.ts";
 import { byRank } from "../conversation_list.ts";
-import type { ConversationSummary } from "../extension.ts";
+import { type ConversationSummary, toWatchedRoom } from "../extension.ts";
 import { type Conversation, conversationId, type Event, type Notice, OdType } from "../model.ts";
 import type { TimelineState } from "../timeline_state.ts";
 import { Chat, type ChatHost, SYSTEM } from "./chat.ts";
@@ -117,7 +117,8 @@ export class Chats {
     return view;
   }
 
-  watch(room?: string): void {
+  watch(conversation?: Conversation): void {
+    const room = toWatchedRoom(conversation);
     if (this.parts.watch.show(room) && room) this.#viewOf({ room })?.missedReceipts();
   }
 

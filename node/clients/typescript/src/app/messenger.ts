@@ -194,9 +194,10 @@ export class Messenger {
   /**
    * Names the conversation on the screen, if any, which saves traffic. From the first call on, the `typing` and
    * `receipts` of other rooms are not kept current. Direct conversations are unaffected.
+   * A refusal, for example of an invalid room ID, is ignored.
    */
   watch(conversation?: Conversation): void {
-    this.#chats.watch(conversation?.room);
+    this.#chats.watch(conversation);
   }
 
   /** Like the next two, it is stored, and kept current while it has a subscriber. */

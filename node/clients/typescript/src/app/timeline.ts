@@ -72,7 +72,7 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   markRead(mid?: number): Promise<void>;
   /** Notifies the subscribers before it returns, so that a text field can be bound to `draft`. */
   setDraft(text: string, targets?: DraftTargets): void;
-  /** Call it on each keystroke. */
+  /** Call it on each keystroke: it sends at most every 3 s. */
   sendTyping(): void;
   /** Returns a message's file, from the media cache if that has it. */
   download(mid: number, options?: DownloadOptions): Promise<Uint8Array<ArrayBuffer>>;

@@ -251,7 +251,11 @@ export class TimelineView implements Timeline {
   missedReceipts(): void {
     if ((this.#chat.summary?.members ?? 0) > SMALL_ROOM_MEMBERS_MAX) return;
     this.#hasReceipts = false;
-    void this.#fetch();
+    const { watch } = this.#host;
+    // The app may show another room by then.
+    void watch.settled.then(() => {
+      if (watch.room === this.conversation.room) void this.#fetch();
+    });
   }
 
   connectionChanged(): void {

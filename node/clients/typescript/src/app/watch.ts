@@ -21,6 +21,10 @@ export class Watch {
     return this.#settled;
   }
 
+  get room(): string | undefined {
+    return this.#shown?.room;
+  }
+
   /** Returns whether that is a change. */
   show(room?: string): boolean {
     if (this.#shown && this.#shown.room === room) return false;
@@ -38,8 +42,9 @@ export class Watch {
     for (let failures = 0; ; failures++) {
       const [shown, login] = [this.#shown, this.#context.login()];
       if (!shown || !login || (this.#sent?.shown === shown && this.#sent.login === login)) return;
+      const conversation = shown.room === undefined ? undefined : { room: shown.room };
       // An older node refuses it, and sends all events.
-      const mustRetry = await this.#context.client.watch(shown.room).then(() => false, isTransient);
+      const mustRetry = await this.#context.client.watch(conversation).then(() => false, isTransient);
       if (!mustRetry) this.#sent = { shown, login };
       if (!mustRetry || login !== this.#context.login()) return;
       await new Promise((resolve) => setTimeout(resolve, backoffMs(BACKOFF_MS, failures)));

@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-KPWIF53I.js";import"./chunk-6CCHEFKE.js";import"./chunk-DM72TNMO.js";import"./chunk-SDDWWA55.js";export{b as acceptPrivately,a as invitePrivately,d as privateActions,c as privateIdentity};

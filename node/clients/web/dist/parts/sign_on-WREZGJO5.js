@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-MOAVQG6I.js";import"./chunk-5OT47C4T.js";import"./chunk-SDDWWA55.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
