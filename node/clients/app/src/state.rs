@@ -72,6 +72,9 @@ pub(crate) struct Listed {
     /// Set if the unread count after that position is an estimate, which needs a sync.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_unread_estimated: bool,
+    /// Set from a local change of the preview until the server returns the entry.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_preview_predicted: bool,
 }
 
 /// The details of a conversation that the server cannot replace.
@@ -185,6 +188,8 @@ pub(crate) struct State {
     pub(crate) must_reload_list: bool,
     /// The conversations with a message or an own read since the list was last requested.
     pub(crate) predicted_since_sync: HashSet<ConversationId>,
+    /// The conversations whose preview was predicted before that request, so that the sync must return them.
+    pub(crate) expected_in_sync: Vec<ConversationId>,
     /// The conversations of the open transaction, as they were before it.
     undo: HashMap<ConversationId, Local>,
     /// The events of the open transaction.
@@ -237,6 +242,7 @@ impl State {
             logins: 0,
             must_reload_list: false,
             predicted_since_sync: HashSet::new(),
+            expected_in_sync: Vec::new(),
             undo: HashMap::new(),
             events: Vec::new(),
             is_list_stale: false,
@@ -311,26 +317,44 @@ impl State {
         if let Some(live) = self.live.get_mut(id) {
             live.update_pins(&input);
         }
+        let is_page = matches!(input, Input::Page(_));
+        let listed = local.listed.as_ref();
+        let previewed = listed.and_then(|listed| listed.conversation.preview.as_ref()?.mid);
+        let was_stored = match previewed {
+            Some(mid) if is_page => stored.get(mid)?.is_some(),
+            _ => false,
+        };
         local.timeline.apply(&mut stored, input)?;
         local.announced = local.announced.min(Some(local.timeline.newest));
         let Some(Listed {
-            conversation, floor, ..
+            conversation,
+            floor,
+            is_preview_predicted,
+            ..
         }) = &mut local.listed
         else {
             return Ok(());
         };
         *floor = local.timeline.floor;
-        if let Some(mid) = conversation.preview.as_ref().and_then(|preview| preview.mid) {
+        if let Some(mid) = previewed {
             match stored.get(mid)? {
                 Some(item) if item.state == ItemState::Sent => {
                     conversation.preview = Some(convert::preview(item))
                 }
-                None if mid > *floor => {}
+                // The device lacks the message, and no page has just removed it.
+                None if mid > *floor && !was_stored => {}
                 _ => {
                     conversation.preview = None;
+                    *is_preview_predicted = true;
                     self.is_list_stale = true;
                 }
             }
+        } else if is_page && conversation.preview.is_none() {
+            // A page restores a message whose erasure a rewind has undone.
+            let newest = stored.range(1..=END, 1)?.pop();
+            conversation.preview = newest
+                .filter(|item| item.state == ItemState::Sent && item.timestamp == conversation.timestamp)
+                .map(convert::preview);
         }
         Ok(())
     }
@@ -342,7 +366,9 @@ impl State {
         let me = self.account.id.clone();
         self.predicted_since_sync.insert(id.clone());
         let known = self.messages(id).get(mid)?;
-        let is_unknown = known.is_none_or(|known| known.id != item.id);
+        let known = known.filter(|known| known.id == item.id);
+        let is_unknown = known.is_none();
+        let is_erased = known.is_some_and(|known| known.state == ItemState::Erased);
         self.apply(id, Input::Message(message))?;
         let local = self.edit(id)?;
         if mid <= local.timeline.floor {
@@ -354,12 +380,14 @@ impl State {
             local.announced = local.announced.max(Some(mid));
         }
         let is_unlisted = local.listed.is_none();
-        let entry = &mut local.listed.get_or_insert_default().conversation;
+        let listed = local.listed.get_or_insert_default();
+        let entry = &mut listed.conversation;
         if is_unlisted {
             entry.id = id.clone();
             entry.is_encrypted = item.protection != Protection::Plain;
         }
-        if entry.preview.as_ref().and_then(|preview| preview.mid) < Some(mid) {
+        if !is_erased && entry.preview.as_ref().and_then(|preview| preview.mid) < Some(mid) {
+            listed.is_preview_predicted = true;
             if item.sender == me {
                 entry.unread = 0;
             } else if mid > entry.read_mid {

@@ -146,12 +146,15 @@ async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
     }
     let load = |state: &mut State| {
         state.predicted_since_sync.clear();
+        let mut expected = state.server_conversations();
+        expected.retain(|id| has_predicted_preview(state, id));
+        state.expected_in_sync = expected;
         state.store.get(Kind::SyncToken, Scope::default())
     };
     shared.with(load).await
 }
 
-/// A sync with a token omits unchanged entries, so it cannot correct a prediction from a lost message.
+/// A sync with a token omits unchanged entries, so it cannot correct a wrong prediction.
 /// The entries stay visible, and the last page removes those that have not received a key again.
 fn reload_list(state: &mut State) -> Result<()> {
     state.store.clear(Kind::SyncToken)?;
@@ -186,7 +189,13 @@ fn key<'a>(state: &'a State, id: &ConversationId) -> Option<&'a str> {
     Some(&state.local.get(id)?.listed.as_ref()?.key)
 }
 
+fn has_predicted_preview(state: &State, id: &ConversationId) -> bool {
+    let listed = state.local.get(id).and_then(|local| local.listed.as_ref());
+    listed.is_some_and(|listed| listed.is_preview_predicted && !listed.key.is_empty())
+}
+
 fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
+    let is_complete = page.more != Some(true) && page.partial != Some(true);
     let removed: HashSet<String> = page.removed.into_iter().flatten().collect();
     for id in state
         .server_conversations()
@@ -203,14 +212,19 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
         }
     }
     // The server reports no removal of a conversation that it has never listed to this device.
-    for id in state
-        .server_conversations()
-        .iter()
-        .filter(|_| page.more != Some(true) && page.partial != Some(true))
-    {
+    for id in state.server_conversations().iter().filter(|_| is_complete) {
         if key(state, id) == Some("") && !state.predicted_since_sync.contains(id) {
             unlist(state, id)?;
         }
+    }
+    // An omitted entry is unchanged on the server, so its prediction is wrong. A rewind has its own reload.
+    let is_mispredicted = state
+        .expected_in_sync
+        .iter()
+        .any(|id| has_predicted_preview(state, id));
+    if is_complete && is_mispredicted && !state.account.is_rewind_recent {
+        state.must_reload_list = true;
+        state.is_list_stale = true;
     }
     let known: Option<String> = state.store.get(Kind::SyncToken, Scope::default())?;
     match page.token {
@@ -257,7 +271,12 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
         peer_read_mid: entry.peer_read_mid,
         ..old
     });
-    state.apply(id, Input::Floor(markers.floor_mid))
+    state.apply(id, Input::Floor(markers.floor_mid))?;
+    // This comes last, or a preview that the device has erased would cause one reload after another.
+    if let Some(listed) = &mut state.edit(id)?.listed {
+        listed.is_preview_predicted = false;
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -265,8 +284,8 @@ mod tests {
     use tim_client::wire::TimMessage;
 
     use super::*;
-    use crate::Item;
-    use crate::timeline_state::Message;
+    use crate::timeline_state::{Message, Page};
+    use crate::{Item, ItemState};
 
     #[test]
     fn only_a_complete_list_removes_a_conversation_that_it_never_had() {
@@ -349,6 +368,84 @@ mod tests {
         };
         assert_eq!(shared.write(sync).await.unwrap(), [(0, false)]);
         assert!(next_token(&shared).await.unwrap().is_some());
+    }
+
+    fn kept() -> ConversationId {
+        ConversationId::Room {
+            room: "kept".to_owned(),
+        }
+    }
+
+    fn late_message() -> Message {
+        let item = Item {
+            sender: "bob".to_owned(),
+            mid: Some(53),
+            timestamp: 9,
+            state: ItemState::Sent,
+            ..Item::default()
+        };
+        Message {
+            mid: 53,
+            item,
+            is_hidden: false,
+        }
+    }
+
+    /// Returns the preview's `mid` and the timestamp.
+    fn shown(state: &State) -> (Option<i64>, i64) {
+        let entry = &state.local[&kept()].listed.as_ref().unwrap().conversation;
+        (entry.preview.as_ref().and_then(|it| it.mid), entry.timestamp)
+    }
+
+    #[tokio::test]
+    async fn only_a_prediction_that_a_later_sync_omits_reloads_the_list() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let shared = Arc::new(Shared::new(state));
+        let mut syncs = Vec::new();
+        for round in 0..5 {
+            let token = next_token(&shared).await.unwrap();
+            let sync = move |state: &mut State| {
+                if round == 1 {
+                    state.deliver(&kept(), late_message())?;
+                }
+                apply_page(state, unchanged_list(token.as_deref()))?;
+                Ok((shown(state), state.must_reload_list))
+            };
+            syncs.push(shared.write(sync).await.unwrap());
+        }
+        let (right, wrong) = ((None, 0), (Some(53), 9));
+        let expected = [
+            (right, false),
+            (wrong, false),
+            (wrong, true),
+            (right, false),
+            (right, false),
+        ];
+        assert_eq!(syncs, expected);
+    }
+
+    #[test]
+    fn preview_follows_an_erasure_and_the_history_but_not_a_redelivery() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let load = |state: &mut State, messages: Vec<Message>| {
+            let page = Page {
+                messages,
+                ..Page::default()
+            };
+            state.apply(&kept(), Input::Request).unwrap();
+            state.apply(&kept(), Input::Page(page)).unwrap();
+            shown(state).0
+        };
+        state.deliver(&kept(), late_message()).unwrap();
+        state.apply(&kept(), Input::Erase(53)).unwrap();
+        state.deliver(&kept(), late_message()).unwrap();
+        assert_eq!(shown(&state).0, None);
+        assert_eq!(load(&mut state, vec![late_message()]), Some(53));
+        state.is_list_stale = false;
+        assert_eq!(load(&mut state, Vec::new()), None);
+        assert!(state.is_list_stale);
     }
 
     #[test]

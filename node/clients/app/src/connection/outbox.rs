@@ -86,7 +86,12 @@ impl Link {
                 if let Some(earlier) = earlier.filter(|_| unsent.action == Action::Message)
                     && let Some(stored) = self.find(id, &unsent.item, earlier.after).await?
                 {
-                    return self.shared.apply(id, Input::Message(stored)).await;
+                    let id = id.clone();
+                    let finish = move |state: &mut State| {
+                        state.is_list_stale = true;
+                        state.apply(&id, Input::Message(stored))
+                    };
+                    return self.shared.write(finish).await;
                 }
                 let mut attempt = Attempt {
                     is_encrypted,

@@ -350,19 +350,30 @@ impl World {
             .sync_conversations(&mut list)
             .await
             .map_err(|error| error.to_string())?;
-        let listed = list
+        let listed: Vec<_> = list
             .items()
             .iter()
-            .map(|entry| (entry.unread as u32, entry.preview.as_ref().and_then(|it| it.mid)));
-        let shown = self.devices[0]
+            .map(|entry| {
+                let id = Chat::of_item(entry).map(ConversationId::from);
+                let mid = entry.preview.as_ref().and_then(|it| it.mid);
+                (id, entry.timestamp, entry.unread as u32, mid)
+            })
+            .collect();
+        let shown: Vec<_> = self.devices[0]
             .list()
             .into_iter()
-            .map(|entry| (entry.unread, entry.preview.and_then(|it| it.mid)));
-        same(
-            "the list",
-            &shown.collect::<Vec<_>>(),
-            &listed.collect::<Vec<_>>(),
-        )
+            .map(|entry| {
+                let mid = entry.preview.and_then(|it| it.mid);
+                (Some(entry.id), entry.timestamp, entry.unread, mid)
+            })
+            .collect();
+        if shown == listed {
+            Ok(())
+        } else {
+            Err(format!(
+                "as (ID, timestamp, unread, preview), the list shows {shown:?}, the server has {listed:?}"
+            ))
+        }
     }
 }
 
