@@ -414,7 +414,8 @@ mod tests {
             };
             syncs.push(shared.write(sync).await.unwrap());
         }
-        let (right, wrong) = ((None, 0), (Some(53), 9));
+        let right = (None, 0);
+        let wrong = (Some(53), 9);
         let expected = [
             (right, false),
             (wrong, false),
