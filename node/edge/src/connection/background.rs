@@ -24,7 +24,7 @@ const SERIAL_URGENT: usize = 3;
 pub(super) enum Kind {
     /// It starts after the earlier requests, which therefore stop waiting for the cycle.
     Interactive,
-    /// It starts after the earlier requests.
+    /// It starts after the earlier requests, and may wait for the cycle.
     Sync,
     /// It starts at once on a busy node, so that many share a cycle. It outlives its connection.
     Read,

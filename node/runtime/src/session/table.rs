@@ -126,6 +126,12 @@ impl SessionTable {
         }
     }
 
+    /// Returns whether a session has sent `watch`.
+    pub fn is_watching(&self, session: SessionId) -> bool {
+        let part = self.part(session).read();
+        part.get(&session).is_some_and(|entry| entry.watch.is_some())
+    }
+
     /// Posts an event to those of the sessions that want it. One that `may_wait` is deferred, and if it is a
     /// `read` event, it is first held to be merged. Returns false if it is dropped.
     pub(crate) fn post_hint(

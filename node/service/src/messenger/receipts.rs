@@ -217,7 +217,14 @@ impl Service {
             .map(|token| last_receipt(&self.runtime.ids, token))
             .transpose()?;
         self.access.require_administered(principal).await?;
-        self.access.require_readable(&principal.account, chat).await?;
+        // The connection expedites the request unless its app can wait.
+        let pace = match chat {
+            Chat::Room(_) if !principal.is_administered => Pace::InCycle,
+            _ => Pace::Now,
+        };
+        self.access
+            .require_readable_at(pace, &principal.account, chat)
+            .await?;
         let conversation = chat.conversation(&principal.account);
         let limit = limit.clamp(1, PAGE_MAX);
         let databases = &self.runtime.databases;

@@ -204,6 +204,28 @@ impl Room {
         assert!(took[0] >= 4 * CYCLE && took[1] < 3 * CYCLE / 2, "{took:?}");
     }
 
+    /// A read that left its cycle would need a journal read and a transaction of its own.
+    async fn opening_a_watched_room_shares_cycles(&mut self, admin_port: u16) {
+        self.make_busy().await;
+        let reads = async || counted(admin_port, &["tim_journal_reads"]).await;
+        let before = reads().await;
+        let room = self.id.as_str();
+        let mid = self.mids[0];
+        let mut openings = Vec::new();
+        for (number, member) in (0..).zip(&mut self.members) {
+            openings.push(async move {
+                tokio::time::sleep(number * Duration::from_millis(20)).await;
+                member.call(in_room(op::WATCH, room)).await;
+                member.send_request(read(room, mid)).await;
+                let receipts = member.call(in_room(op::RECEIPTS, room)).await.receipts.unwrap();
+                assert!(receipts.iter().any(|receipt| receipt.account == member.id));
+            });
+        }
+        join_all(openings).await;
+        let reads = reads().await - before;
+        assert!(reads <= 2 * 6, "{reads} reads of two journals");
+    }
+
     /// The node has cached the members for the earlier events.
     async fn removed_member_gets_and_causes_no_events(&mut self, mid: i64) {
         let removed = self.members[1].id.clone();
@@ -243,6 +265,7 @@ async fn lists_and_events_are_correct_on_a_busy_node() {
     let mid = room.message_overtakes_its_typing_event().await;
     let admin_port = cluster.nodes[0].admin_port;
     Box::pin(room.syncs_share_cycles_that_an_interactive_request_does_not_wait_for(admin_port)).await;
+    Box::pin(room.opening_a_watched_room_shares_cycles(admin_port)).await;
     Box::pin(room.removed_member_gets_and_causes_no_events(mid)).await;
     Box::pin(room.reads_share_a_frame_for_a_session_that_opts_in(&cluster, mid)).await;
 }

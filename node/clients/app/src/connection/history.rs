@@ -31,7 +31,7 @@ impl Link {
     #[tim_macros::boxed]
     pub(crate) async fn verify(&self, id: &ConversationId) -> Result<()> {
         loop {
-            let _requesting = self.lock_request(id).await?;
+            let requesting = self.lock_request(id).await?;
             let name = id.clone();
             let start = move |state: &mut State| {
                 let end = state.shown_gap(&name)?;
@@ -44,12 +44,14 @@ impl Link {
                 return Ok(());
             };
             let before = (end < END).then(|| end + 1);
-            // The timeline works without receipts.
-            let (page, _) = tokio::join!(
-                self.page(id, before, PAGE_SIZE),
-                self.refresh_receipts(id, before)
-            );
-            self.shared.apply(id, Input::Page(page?)).await?;
+            let show_page = async move {
+                let _requesting = requesting;
+                let page = self.page(id, before, PAGE_SIZE).await?;
+                self.shared.apply(id, Input::Page(page)).await
+            };
+            // The timeline works without receipts, which a busy node returns only in its next cycle.
+            let (shown, _) = tokio::join!(show_page, self.refresh_receipts(id, before));
+            shown?;
         }
     }
 

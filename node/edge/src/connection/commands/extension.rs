@@ -44,10 +44,16 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
         return watch(connection, call, &request);
     }
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
+    // A watching app fetches these whenever it opens a room. Older apps show no history until they have them.
+    let opens_room = || {
+        let sessions = &connection.edge.runtime.sessions;
+        request.room.is_some() && request.token.is_none() && sessions.is_watching(live.id)
+    };
     let kind = match (call.policy.ordering, call.policy.name) {
         (Ordering::Immediate, _) => background::Kind::Immediate,
         (_, op::READ) => background::Kind::Read,
         (_, op::CONVERSATIONS) => background::Kind::Sync,
+        (_, op::RECEIPTS) if opens_room() => background::Kind::Sync,
         _ => background::Kind::Interactive,
     };
     let frame_bytes = frame.payload.len();
