@@ -1,7 +1,6 @@
 //! A `typing`, `read`, `changed` or `pins` event for the sessions of this node, encoded once per form
 //! regardless of their number.
 
-use super::watch::RoomActivity;
 use super::{Relayed, Typed};
 use bytes::Bytes;
 use smallvec::{SmallVec, smallvec};
@@ -15,8 +14,6 @@ use tim_wire::{Encoding, WireStruct as _};
 #[derive(Debug)]
 pub struct Hint {
     pub(super) event: TimEvent,
-    /// Set if a session's `watch` can filter it.
-    pub(super) activity: Option<RoomActivity>,
     /// Set for `typing`.
     pub typed: Option<Typed>,
     /// By encoding, and by whether a batch is split.
@@ -48,7 +45,6 @@ impl Hint {
 
     pub(super) fn new(event: TimEvent, typed: Option<Typed>) -> Self {
         Self {
-            activity: RoomActivity::of(&event),
             event,
             typed,
             frames: Default::default(),

@@ -1,7 +1,7 @@
 //! The sessions of this node by ID, sharded so that posts seldom contend for a lock.
 
 use super::held_reads::{self, HELD_MAX, HOLD, HeldRead};
-use super::watch::Watch;
+use super::watch::{RoomActivity, Watch};
 use super::{Hint, Input};
 use crate::batcher::Batcher;
 use crate::session::Mailbox;
@@ -104,6 +104,10 @@ impl SessionTable {
         let Some(mailbox) = self.mailbox(session) else {
             return Err(input);
         };
+        self.defer(mailbox, input)
+    }
+
+    fn defer(&self, mailbox: Arc<Mailbox>, input: Input) -> Result<(), Input> {
         if mailbox.post_deferred(input)? {
             let job = (Instant::now() + DEFERRAL, mailbox);
             self.deferred.add(job, Duration::ZERO, usize::MAX, |jobs| async {
@@ -162,25 +166,26 @@ impl SessionTable {
     }
 
     fn post_watched(&self, sessions: impl Iterator<Item = SessionId>, hint: Hint, is_deferred: bool) {
+        let activity = RoomActivity::of(&hint.event);
         let hint = Arc::new(hint);
-        for session in sessions.filter(|session| self.wants(*session, &hint)) {
+        for mailbox in sessions.filter_map(|session| self.watching_mailbox(session, activity.as_ref())) {
             let input = Input::Hint(Arc::clone(&hint));
             // The session may have ended.
             let _ = if is_deferred {
-                self.post_deferred(session, input)
+                self.defer(mailbox, input)
             } else {
-                self.post(session, input)
+                mailbox.post(input)
             };
         }
     }
 
-    fn wants(&self, session: SessionId, hint: &Hint) -> bool {
-        let Some(activity) = &hint.activity else {
-            return true;
-        };
+    /// Returns a session's mailbox, unless its `watch` drops this activity.
+    fn watching_mailbox(&self, session: SessionId, activity: Option<&RoomActivity>) -> Option<Arc<Mailbox>> {
         let part = self.part(session).read();
-        let watch = part.get(&session).and_then(|entry| entry.watch);
-        watch.is_none_or(|watch| watch.passes(activity))
+        let entry = part.get(&session)?;
+        let filter = entry.watch.zip(activity);
+        let passes = filter.is_none_or(|(watch, activity)| watch.passes(activity));
+        passes.then(|| Arc::clone(&entry.mailbox))
     }
 
     pub fn contains(&self, session: SessionId) -> bool {
