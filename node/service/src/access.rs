@@ -120,24 +120,27 @@ impl AccessControl {
 
     /// Fails like [`Self::readable`], for an operation that reads no entry.
     pub(crate) async fn require_readable(&self, account: &AccountId, chat: &Chat) -> Result<(), Error> {
-        self.require_readable_at(Pace::Now, account, chat).await
+        self.require_readable_at(Pace::Now, account, chat).await.map(drop)
     }
 
+    /// Returns the changes for further reads from the cache, if it has waited for them.
     pub(crate) async fn require_readable_at(
         &self,
         pace: Pace,
         account: &AccountId,
         chat: &Chat,
-    ) -> Result<(), Error> {
+    ) -> Result<Option<Changes<'_>>, Error> {
         if let Chat::Room(room) = chat {
             let (room, changes) = self.open_room(pace, room).await?;
             let room = room.ok_or(Refusal::NotAMember)?;
             self.member(changes, &room, account).await?;
+            Ok(Some(changes))
         } else if pace == Pace::InCycle && self.runtime.databases.pacer.is_busy() {
             // There is nothing to check, but the request then shares a batch with those in rooms.
-            self.changes(pace, chat.conversation(account)).await;
+            Ok(Some(self.changes(pace, chat.conversation(account)).await))
+        } else {
+            Ok(None)
         }
-        Ok(())
     }
 
     /// Applies the checks that a message would have to pass, for an operation that stores no entry.

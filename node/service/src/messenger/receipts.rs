@@ -13,6 +13,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use tim_core::conversation::{Entry, MemberState, MemberStateChange};
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
+use tim_node_runtime::change_feed::Changes;
 use tim_store::{MemberStateId, MemberStateOutcome};
 use tim_wire::IdScheme;
 use tim_wire::extension::{TimReceipt, TimResponse, op};
@@ -90,15 +91,17 @@ impl Service {
             read: Some(mid),
             ..MemberStateChange::default()
         };
-        // Together, so that the event does not wait for another cycle.
-        let conversation = chat.conversation(&principal.account);
-        let changes = if principal.is_administered {
-            self.runtime.changes_now([&conversation.0[..]])
-        } else {
-            self.runtime.changes([&conversation.0[..]])
+        let known = self.authorise_member_state(principal, chat, change).await?;
+        // The event shares the check's journal read. Without one, its own read overlaps the commit.
+        let changes = async {
+            if let Some(changes) = known {
+                return changes;
+            }
+            let conversation = chat.conversation(&principal.account);
+            self.runtime.changes_now([&conversation.0[..]]).await
         };
         let (changes, changed) =
-            futures::future::join(changes, self.change_member_state(principal, chat, change)).await;
+            futures::future::join(changes, self.commit_member_state(principal, chat, change)).await;
         let (is_unmarked, receipt) = changed?;
         if is_unmarked {
             self.events.notify_own_change(&principal.account, chat);
@@ -257,13 +260,24 @@ impl Service {
         })
     }
 
-    /// Returns whether more than the read position has changed, and the position to report.
+    /// Authorises and [commits](Self::commit_member_state) a change.
     async fn change_member_state(
         &self,
         principal: &Principal,
         chat: &Chat,
         change: MemberStateChange,
     ) -> Result<(bool, Option<Mid>), Error> {
+        self.authorise_member_state(principal, chat, change).await?;
+        self.commit_member_state(principal, chat, change).await
+    }
+
+    /// Returns the changes that the check has waited for, if any.
+    async fn authorise_member_state(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        change: MemberStateChange,
+    ) -> Result<Option<Changes<'_>>, Error> {
         self.access.require_administered(principal).await?;
         self.access.admit_chat(principal, chat).await?;
         let mut pace = Pace::Now;
@@ -273,7 +287,16 @@ impl Service {
         }
         self.access
             .require_readable_at(pace, &principal.account, chat)
-            .await?;
+            .await
+    }
+
+    /// Returns whether more than the read position has changed, and the position to report.
+    async fn commit_member_state(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        change: MemberStateChange,
+    ) -> Result<(bool, Option<Mid>), Error> {
         let id = MemberStateId {
             conversation: chat.conversation(&principal.account),
             account: principal.account.clone(),
