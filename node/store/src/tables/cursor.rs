@@ -208,9 +208,13 @@ async fn owe_cursors(
 
 fn member_keys(transaction: &Transaction, advances: &[CursorAdvance]) -> Vec<MemberKey> {
     let keys = transaction.database.keys();
+    // A room's members confirm together, and a lookup is much cheaper than an HMAC.
+    let mut conversations = HashMap::new();
     let key = |advance: &CursorAdvance| MemberKey {
         slot: placement::slot(&advance.conversation.0),
-        conversation: keys.conversation(&advance.conversation),
+        conversation: *conversations
+            .entry(advance.conversation)
+            .or_insert_with(|| keys.conversation(&advance.conversation)),
         account: keys.account(&advance.account),
         class: advance.class.0,
     };
