@@ -2,7 +2,7 @@
 //!
 //! A quiet node never waits. Under load:
 //!
-//! - Commits to a database are a *tick* apart.
+//! - Commits to a database are a *tick* apart. It is short unless the node also serves apps.
 //! - `typing`, `read` and list syncs wait for the next *cycle*, and then share one batch per database. Many
 //!   databases take turns within the cycle, because messages would wait behind all their batches at once.
 //! - Hints for a peer wait for other traffic to it.
@@ -14,6 +14,7 @@ mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::map::HomePlacement;
 use crate::time::Moment;
 
 pub(crate) use rate::Rate;
@@ -21,6 +22,10 @@ pub(crate) use rate::Rate;
 /// The tick is zero up to this many conversations per second, because idle CPU time is not worth any latency.
 const TICK_ABOVE: u64 = 150;
 const TICK_FULL_AT: u64 = 270;
+/// Bare messages cost far less than an app's, so their tick needs this many times the load.
+const BARE_LOAD_DIVISOR: u64 = 3;
+/// The same for a SQLite file. Its commits cost no server any time, so waiting saves less.
+const BARE_FILE_LOAD_DIVISOR: u64 = 5 * BARE_LOAD_DIVISOR;
 /// A conversation counts only if it was idle for this long after its last commit. An earlier message may
 /// have waited for the echo, and a tick would slow such a sender without enlarging any batch.
 pub(crate) const IDLE_MIN_MS: u64 = 50;
@@ -59,6 +64,8 @@ pub struct TickConfig {
     pub max_ms: u64,
     /// Each conversation counts this many times. The simulator raises it, because it has few.
     pub load_factor: u64,
+    /// Ticks as on a busy node. The simulator sets it, because its clients send only messages.
+    pub assumes_busy: bool,
 }
 
 impl Default for TickConfig {
@@ -66,6 +73,7 @@ impl Default for TickConfig {
         Self {
             max_ms: 20,
             load_factor: 1,
+            assumes_busy: false,
         }
     }
 }
@@ -102,8 +110,25 @@ impl Pacer {
 
     /// Returns the least time between the starts of two commits to a database, which gets the given share of
     /// the node's conversations.
-    pub(crate) fn tick_ms(&self, now: Moment, database: &Rate, max_ms: u64) -> u64 {
-        let load = self.conversations.per_second(now).clamp(TICK_ABOVE, TICK_FULL_AT);
+    pub(crate) fn tick_ms(
+        &self,
+        now: Moment,
+        database: &Rate,
+        homes: HomePlacement,
+        nodes: usize,
+        config: TickConfig,
+    ) -> u64 {
+        let mut load = self.conversations.per_second(now);
+        let mut max_ms = config.max_ms;
+        if !config.assumes_busy && !self.is_busy(now) {
+            load /= match homes {
+                HomePlacement::PerDatabase => BARE_FILE_LOAD_DIVISOR,
+                HomePlacement::PerConversation => BARE_LOAD_DIVISOR,
+            };
+            // From a fifth to a half, because every commit causes a write to each node.
+            max_ms = (max_ms * nodes.clamp(2, 5) as u64).div_ceil(10);
+        }
+        let load = load.clamp(TICK_ABOVE, TICK_FULL_AT);
         let tick_ms = (max_ms * (load - TICK_ABOVE)).div_ceil(TICK_FULL_AT - TICK_ABOVE);
         let gains = database.per_second(now) * tick_ms * TICKS_PER_MESSAGE_MAX >= 1_000;
         if gains { tick_ms } else { 0 }

@@ -83,8 +83,16 @@ fn tick_grows_with_the_load_where_a_database_gains_by_it() {
         let mut database = Rate::default();
         pacer.count_conversations(Moment(0), on_node);
         database.add(Moment(0), on_database);
-        assert_eq!(pacer.tick_ms(Moment(2_000), &database, max_ms), 0);
-        pacer.tick_ms(Moment(1_000), &database, max_ms)
+        for account in 0..BUSY_ACCOUNTS as u64 {
+            pacer.count(Moment(0), account);
+        }
+        let config = TickConfig {
+            max_ms,
+            ..TickConfig::default()
+        };
+        let at = |ms| pacer.tick_ms(Moment(ms), &database, HomePlacement::PerDatabase, 1, config);
+        assert_eq!(at(2_000), 0);
+        at(1_000)
     };
     assert_eq!(
         [150, 210, 270, 5_000].map(|load| tick_ms(load, load, 20)),
@@ -95,6 +103,25 @@ fn tick_grows_with_the_load_where_a_database_gains_by_it() {
         [20, 0, 0]
     );
     assert_eq!(tick_ms(300, 300, 0), 0);
+}
+
+#[test]
+fn bare_messages_get_a_shorter_tick_at_a_higher_load() {
+    let tick_ms = |homes, nodes, load| {
+        let mut pacer = Pacer::default();
+        let mut database = Rate::default();
+        pacer.count_conversations(Moment(0), load);
+        database.add(Moment(0), load);
+        pacer.tick_ms(Moment(1_000), &database, homes, nodes, TickConfig::default())
+    };
+    let loads = [400, 1_000, 5_000];
+    let server = HomePlacement::PerConversation;
+    assert_eq!(loads.map(|load| tick_ms(server, 1, load)), [0, 4, 4]);
+    assert_eq!(
+        loads.map(|load| tick_ms(HomePlacement::PerDatabase, 1, load)),
+        [0, 0, 4]
+    );
+    assert_eq!([4, 16].map(|nodes| tick_ms(server, nodes, 1_000)), [8, 10]);
 }
 
 #[test]

@@ -34,9 +34,9 @@ pub struct Limits {
     pub outbound_bytes_per_node_max: u32,
     /// Maximum messages per transaction on a home (a conversation's owner node).
     pub batch_messages_max: u32,
-    /// Longest time that a message waits to share its transaction, in milliseconds. A node begins to wait at
-    /// 150 conversations per second, and waits this long from 270. Higher values save CPU time and add
-    /// latency. 0 never waits.
+    /// Longest time that a message waits to share its transaction, in milliseconds. A node that serves apps
+    /// begins to wait at 150 conversations per second, and waits this long from 270. Other nodes wait at most
+    /// half as long. Higher values save CPU time and add latency. 0 never waits.
     pub batch_interval_millis_max: u32,
     /// Maximum messages queued for commit on a node, across all databases.
     pub home_queue_max: u32,

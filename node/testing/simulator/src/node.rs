@@ -103,6 +103,7 @@ impl World {
         }
         if self.options.has_load() {
             config.home.tick.load_factor = 50;
+            config.home.tick.assumes_busy = true;
         }
         if self.options.caches_locations() {
             config.delivery.locations.busy_accounts = 0;

@@ -113,9 +113,9 @@ impl Home {
                 let tick_ms = if is_large {
                     0
                 } else {
-                    self.pacer
-                        .lock()
-                        .tick_ms(now, &database.load, self.config.tick.max_ms)
+                    let nodes = self.view.nodes().len();
+                    let pacer = self.pacer.lock();
+                    pacer.tick_ms(now, &database.load, homes, nodes, self.config.tick)
                 };
                 database.may_start(limit, tick_ms, &self.config)
             })

@@ -12,7 +12,9 @@ fn commits(conversations: usize, senders: impl Fn(u64, &[usize]) -> Vec<usize>) 
     let names = Vec::from_iter((0..conversations).map(|number| format!("p{number}")));
     let peers = Vec::from_iter(names.iter().map(String::as_str));
     let ids = Vec::from_iter(peers.iter().map(|peer| lane(peer).conversation));
-    let mut rig = Rig::open(Config::default(), HomePlacement::PerConversation, &peers);
+    let mut config = Config::default();
+    config.tick.assumes_busy = true;
+    let mut rig = Rig::open(config, HomePlacement::PerConversation, &peers);
     let mut sent = vec![0_u32; conversations];
     let mut running: Vec<(u64, RequestId, Vec<ConversationBatch>)> = Vec::new();
     let mut total = 0;
