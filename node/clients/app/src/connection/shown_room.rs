@@ -38,7 +38,11 @@ impl Link {
         };
         match self.client().watch(room.as_deref()).await.map_err(Error::from) {
             // An older node refuses it, and sends all events.
-            Ok(()) | Err(Error::Rejected { .. }) => {}
+            Err(Error::Rejected { reason, .. }) if reason.contains("request.op:") => {}
+            Err(error @ Error::Rejected { .. }) => {
+                tracing::warn!(code = error.failure_code(), "cannot watch the shown room");
+            }
+            Ok(()) => {}
             Err(error) => return Err(error),
         }
         let Some(room) = room else {
