@@ -42,11 +42,19 @@ test("receipts are fetched after each watch of their room, also after a login an
   socket.drop();
   const next = on((await again)[0]);
   next.socket.answer();
-  await next.respond("watch", { error: { code: 4104 } });
+  await next.respond("watch", { error: { code: 4104, info: "request.op: unknown; valid: read" } });
   await next.respond("receipts", receipts(3));
   await until(timeline, ({ receipts }) => receipts.bob === 3);
   assert.deepEqual(watched(next.sent), ["r"]);
   assert.equal(messenger.status.getSnapshot().error, undefined);
+});
+
+test("a refusal other than an unknown operation is reported", async (context) => {
+  const { messenger, socket, respond } = await open(context, memoryStorage());
+  messenger.watch(ROOM);
+  socket.answer();
+  await respond("watch", { error: { code: 4104, info: "request.room: not a room ID" } });
+  await until(messenger.status, ({ error }) => error?.code === 4104);
 });
 
 test("a watch is repeated after a temporary error", async (context) => {

@@ -1,15 +1,14 @@
 // Keeps the server informed of the room that the app shows.
 
 import { backoffMs } from "../backoff.ts";
+import type { TimError } from "../errors.ts";
 import type { Context } from "./context.ts";
 import { BACKOFF_MS, isTransient } from "./retry.ts";
 
 export class Watch {
   #context: Context;
-  /** Undefined until the app opts in. */
-  #shown?: { room?: string };
-  /** The request that the server has last responded to. */
-  #sent?: { shown: object; login: number };
+  /** Undefined until the app opts in. `login` is the one in which the server has responded to it. */
+  #shown?: { room?: string; login?: number };
   #settled = Promise.resolve();
 
   constructor(context: Context) {
@@ -40,13 +39,21 @@ export class Watch {
 
   async #send(): Promise<void> {
     for (let failures = 0; ; failures++) {
-      const [shown, login] = [this.#shown, this.#context.login()];
-      if (!shown || !login || (this.#sent?.shown === shown && this.#sent.login === login)) return;
+      const shown = this.#shown;
+      const login = this.#context.login();
+      if (!shown || !login || shown.login === login) return;
       const conversation = shown.room === undefined ? undefined : { room: shown.room };
-      // An older node refuses it, and sends all events.
-      const mustRetry = await this.#context.client.watch(conversation).then(() => false, isTransient);
-      if (!mustRetry) this.#sent = { shown, login };
-      if (!mustRetry || login !== this.#context.login()) return;
+      const mustRetry = await this.#context.client.watch(conversation).catch((error: TimError) => {
+        if (isTransient(error)) return true;
+        // An older node does not know the operation, and sends all events.
+        if (error.code && !/request\.op:/.test(error.message)) this.#context.failed(error);
+        return false;
+      });
+      if (!mustRetry) {
+        shown.login = login;
+        return;
+      }
+      if (login !== this.#context.login()) return;
       await new Promise((resolve) => setTimeout(resolve, backoffMs(BACKOFF_MS, failures)));
     }
   }
