@@ -42,9 +42,9 @@ pub use system::{
     table_checks, throttle,
 };
 pub use tables::{
-    account_index, account_row, annotation, attachment, block, budget, cursor, deletion, device, grant, host,
-    hosting_task, ids, live, mailbox, member_state, mention, message, outbox, owed, peer, push, remote_usage,
-    report, room, roster, segment, token,
+    account_index, account_row, annotation, attachment, block, budget, cursor, deletion, device,
+    expiring_record, grant, host, hosting_task, ids, live, mailbox, member_state, mention, message, outbox,
+    owed, peer, push, remote_usage, report, room, roster, segment, token,
 };
 
 pub use maintenance::probe::RareRows;

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::id::{AccountId, DatabaseName};
-use tim_store::token::{self, CreationRecord};
+use tim_store::expiring_record::{self, CreationRecord};
 use tim_store::{Account, RareRows, erase, rewind};
 
 /// The most lost accounts of one database that are listed and hidden. All are reserved and counted.
@@ -121,7 +121,7 @@ impl Databases {
             expires_ms: clock::wall_ms() + CREATION_RECORD_LIFETIME_MS,
         };
         self.at(key, true, move |database, epoch| async move {
-            token::put_creation_record(&database, epoch, key, creation_record).await
+            expiring_record::put_creation_record(&database, epoch, key, creation_record).await
         })
         .await
     }
@@ -133,7 +133,7 @@ impl Databases {
             return Ok(None);
         };
         let found = self.at(key, false, move |database, epoch| async move {
-            token::creation_record(&database, epoch, key, clock::wall_ms()).await
+            expiring_record::creation_record(&database, epoch, key, clock::wall_ms()).await
         });
         found.await
     }
@@ -144,10 +144,10 @@ impl Databases {
         let Some(key) = &self.creation_record_key(account) else {
             return Ok(());
         };
-        let taken = self.at(key, true, move |database, epoch| async move {
-            token::take(&database, epoch, key, clock::wall_ms()).await
-        });
-        taken.await.map(drop)
+        self.at(key, true, move |database, epoch| async move {
+            expiring_record::dismiss_creation_record(&database, epoch, key).await
+        })
+        .await
     }
 
     /// The key is stable, because a database with an unconfirmed rewind is not repartitioned.

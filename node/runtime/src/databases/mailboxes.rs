@@ -10,9 +10,9 @@ use std::time::Duration;
 use tim_catalogue::{Report, node};
 use tim_core::id::{DataCenterNumber, DatabaseName};
 use tim_core::mailbox::{Context, MailboxId, Operation, Page, Position, Refusal};
+use tim_store::expiring_record::{self, Counter};
 use tim_store::job::KeyCursor;
 use tim_store::mailbox::{self, MailboxRead, MailboxScan};
-use tim_store::token::{self, Counter};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// The most jobs in one transaction.
@@ -83,7 +83,8 @@ fn reply<I, T>(jobs: Vec<Job<I, T>>, result: Result<Vec<Result<T, Refusal>>, Rep
 }
 
 forward! {
-    pub fn count_up(counter: Counter<'_>, amount: u32) -> u32 => token::count_up, write(counter.id);
+    pub fn count_up(counter: Counter<'_>, amount: u32) -> u32
+        => expiring_record::count_up, write(counter.id);
     // Bypasses the queue.
     pub fn read_mailboxes(reads: &[MailboxRead]) -> Vec<Result<Page, Refusal>>
         => mailbox::read, each(|(id, _)| &id.0[..]);

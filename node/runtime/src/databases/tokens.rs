@@ -4,6 +4,7 @@ use super::Databases;
 use super::token_record::TokenRecord;
 use tim_catalogue::Report;
 use tim_store::TokenRow;
+use tim_store::expiring_record::{self, ExpiringRecord, RecordChange};
 use tim_store::token::{self, TokenChange};
 use tim_wire::LoginToken;
 
@@ -64,9 +65,13 @@ impl Databases {
 
     /// Changes the row that holds the response to a request with an idempotency key, and returns it.
     #[crate::boxed]
-    pub async fn change_replay(&self, id: &[u8; 32], change: &TokenChange<'_>) -> Result<TokenRow, Report> {
+    pub async fn change_replay(
+        &self,
+        id: &[u8; 32],
+        change: &RecordChange<'_>,
+    ) -> Result<ExpiringRecord, Report> {
         self.at(id, true, move |database, epoch| async move {
-            token::change_or_create(&database, epoch, id, change).await
+            expiring_record::change_idempotent_request(&database, epoch, id, change).await
         })
         .await
     }

@@ -14,7 +14,7 @@ use tim_store::attachment::{
     Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication,
 };
 
-/// Bounds the rows that a reservation sums up.
+/// Bounds the rows in the sum of an account's files.
 pub(super) const FILES_PER_ACCOUNT_MAX: u64 = 100_000;
 const PENDING_PER_ACCOUNT_MAX: u64 = 32;
 /// The bits of a message key that number the messages submitted with one attachment. They are 0 in its ID.

@@ -120,7 +120,7 @@ impl Mailboxes {
         let limit = self.runtime.config.mailboxes.tokens_per_day;
         let key = [b"mailbox tokens\0", &today.to_be_bytes()[..], account.as_bytes()].concat();
         let midnight_ms = (u64::from(today + 1) * DAY_SECONDS * 1_000).cast_signed();
-        let counter = tim_store::token::Counter {
+        let counter = tim_store::expiring_record::Counter {
             id: &key,
             limit,
             expires_ms: midnight_ms,

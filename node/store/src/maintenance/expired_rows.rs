@@ -1,4 +1,4 @@
-//! Finds and deletes expired tokens, blocks, reports and push registrations, and delivered events.
+//! Finds and deletes expired tokens, records, blocks, reports and push registrations, and delivered events.
 //!
 //! Such rows have no effect, so any node may delete them at any time.
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tim_core::id::Slot;
 use tim_core::push;
 
-use crate::sql::entity::{ACCOUNT_BLOCK, OUTBOX, PUSH, REPORT, TOKEN};
+use crate::sql::entity::{ACCOUNT_BLOCK, EXPIRING_RECORD, OUTBOX, PUSH, REPORT, TOKEN};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, FenceState};
 use crate::sql::param::{param, params};
@@ -58,7 +58,7 @@ impl Rule {
 }
 
 /// A stored [`Position`] has an index into this list, so rules are only appended.
-static RULES: [Rule; 7] = [
+static RULES: [Rule; 8] = [
     Rule::new(&TOKEN, "expires_ms", &["slot", "token"]),
     Rule::new(&ACCOUNT_BLOCK, "until_ms", &["slot", "account"]),
     Rule::new(&REPORT, "expires_ms", &["expires_ms", "slot", "report"]),
@@ -85,6 +85,7 @@ static RULES: [Rule; 7] = [
         cutoff: |_| i64::MAX,
         ..Rule::new(&OUTBOX, "made_ns", &["made_ns", "event"])
     },
+    Rule::new(&EXPIRING_RECORD, "expires_ms", &["slot", "record", "kind"]),
 ];
 
 /// Where a scan continues. The default is its start.

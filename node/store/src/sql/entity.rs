@@ -266,7 +266,7 @@ entities! {
     }
 
     /// The space that other clusters' data takes in a conversation or for an address. `sealed` holds the
-    /// payer. The table also holds the counters of local accounts' storage budgets.
+    /// payer.
     RemoteUsage, remote_usage, REMOTE_USAGE = "tim_remote_usage" {
         key: { slot: RowSlot, subject: KeyedId, item: KeyedId },
         columns: { bytes: i64, sealed: Sealed },
@@ -386,5 +386,28 @@ entities! {
             sealed: Sealed,
         },
         code: 140, layout: AsWritten, invalidates: OnInsert(&[Kind::Entries]),
+    }
+
+    /// Small records that are swept once they expire. `kind` is 1 for an account's number of mailbox tokens
+    /// on one day, 2 for a creation record, and 3 for an admin request with an `Idempotency-Key`.
+    ExpiringRecord, expiring_record, EXPIRING_RECORD = "tim_expiring_record" {
+        key: { slot: RowSlot, record: KeyedId, kind: i16 },
+        columns: { expires_ms: i64, sealed: Sealed },
+        code: 152, layout: ByKey, invalidates: Nothing,
+    }
+
+    /// The counter of each account's storage budget, local to its data centre.
+    StorageBudget, storage_budget, STORAGE_BUDGET = "tim_storage_budget" {
+        key: { slot: RowSlot, account: KeyedId },
+        columns: { sealed: Sealed },
+        code: 153, layout: ByKey, invalidates: Nothing,
+    }
+
+    /// Upper bounds on the size and number of each account's files. `sealed` lists recent uploads that may be
+    /// unsent, and `other_pending` is an upper bound on the other unsent ones.
+    FileUsage, file_usage, FILE_USAGE = "tim_file_usage" {
+        key: { slot: RowSlot, account: KeyedId },
+        columns: { bytes: i64, files: i64, other_pending: i64, sealed: Sealed },
+        code: 154, layout: ByKey, invalidates: Nothing,
     }
 }

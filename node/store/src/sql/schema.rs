@@ -199,6 +199,35 @@ pub(crate) static JOURNAL: Table = Table {
     unique: &[],
 };
 
+/// The record of a cluster's founding. Like [`IDENTITY`], it belongs to its database, and has no slot or
+/// version.
+pub(crate) static FOUNDING: Table = Table {
+    name: "tim_founding",
+    description: "Row 1 exists if the cluster was founded empty at feature level 8 or above.",
+    code: 150,
+    columns: &[column("id", Kind::Small)],
+    key_columns: 1,
+    layout: Layout::ByKey,
+    invalidates: Invalidates::Nothing,
+    unique: &[],
+};
+
+pub(crate) static IDENTITY: Table = Table {
+    name: "tim_identity",
+    description: "Row 1 tells the cluster from its restores and clones.",
+    code: 151,
+    columns: &[
+        column("id", Kind::Small),
+        column("cluster_identity", Kind::Key),
+        column("is_copy", Kind::Small),
+        column("missing_files", Kind::Big),
+    ],
+    key_columns: 1,
+    layout: Layout::ByKey,
+    invalidates: Invalidates::Nothing,
+    unique: &[],
+};
+
 /// The only lane: entries from other data centres are appended to the same log.
 pub(crate) const LANE: i16 = 0;
 

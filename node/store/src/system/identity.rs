@@ -1,6 +1,6 @@
 //! The identity that tells a cluster from its restores and clones, which may have the same cluster ID.
 //!
-//! Every database has it as a row of `tim_account_rule`. Backups omit the row, and released nodes ignore it.
+//! Every database has it as the row of `tim_identity`. Backups omit the row, and released nodes ignore it.
 
 use aws_lc_rs::digest::{SHA256, digest};
 
@@ -8,11 +8,9 @@ use crate::sql::dsn::Engine;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::param::params;
+use crate::sql::schema::IDENTITY;
 use crate::sql::store::Database;
 use crate::sql::transaction::{Transaction, summary};
-use crate::system::migration::{rule_row, write_rule_row};
-
-const ROW: i16 = -50;
 
 /// What the databases record of the cluster that they belong to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +58,7 @@ impl Identity {
         current.min_by_key(|one| (!one.is_copy, one.id))
     }
 
+    /// Returns the form in which a node saves it on its volume.
     #[must_use]
     pub fn encode(self) -> Vec<u8> {
         let id = self.id.to_be_bytes();
@@ -86,8 +85,19 @@ impl Identity {
 
 /// Returns the database's record. A damaged one counts as absent.
 pub async fn find(database: &Database) -> Result<Option<Identity>, StoreError> {
-    let row = database.transact(Access::Read, async |transaction| rule_row(transaction, ROW).await);
-    Ok(row.await?.as_deref().and_then(Identity::decode))
+    let row = database.transact(Access::Read, async |transaction| {
+        let text = "SELECT cluster_identity, is_copy, missing_files FROM tim_identity WHERE id = 1";
+        transaction
+            .first::<(Vec<u8>, i16, i64)>(IDENTITY.select(), text, Vec::new())
+            .await
+    });
+    Ok(row.await?.and_then(|(id, is_copy, missing_files)| {
+        Some(Identity {
+            id: u128::from_be_bytes(id.try_into().ok()?),
+            is_copy: is_copy != 0,
+            missing_files: missing_files.try_into().ok()?,
+        })
+    }))
 }
 
 /// Replaces the database's record.
@@ -107,14 +117,9 @@ pub async fn create(database: &Database) -> Result<Identity, StoreError> {
         Engine::MySql => "ON DUPLICATE KEY UPDATE id = id",
         Engine::Sqlite | Engine::Postgres => "ON CONFLICT DO NOTHING",
     };
-    let text = &format!("INSERT INTO tim_account_rule (id, rule) VALUES (?, ?) {conflict}");
     database
         .transact(Access::Write, async |transaction| {
-            let values = params![ROW, new.encode()];
-            transaction
-                .run(summary("INSERT", "tim_account_rule"), text, values)
-                .await
-                .map(drop)
+            insert(transaction, new, conflict).await
         })
         .await?;
     match find(database).await? {
@@ -124,7 +129,32 @@ pub async fn create(database: &Database) -> Result<Identity, StoreError> {
 }
 
 pub(crate) async fn write(transaction: &Transaction, identity: Identity) -> Result<(), StoreError> {
-    write_rule_row(transaction, ROW, &identity.encode()).await
+    let conflict = match transaction.engine() {
+        Engine::MySql => {
+            "ON DUPLICATE KEY UPDATE cluster_identity = VALUES(cluster_identity), is_copy = VALUES(is_copy), \
+             missing_files = VALUES(missing_files)"
+        }
+        Engine::Sqlite | Engine::Postgres => {
+            "ON CONFLICT (id) DO UPDATE SET cluster_identity = excluded.cluster_identity, \
+             is_copy = excluded.is_copy, missing_files = excluded.missing_files"
+        }
+    };
+    insert(transaction, identity, conflict).await
+}
+
+async fn insert(transaction: &Transaction, identity: Identity, conflict: &str) -> Result<(), StoreError> {
+    let text = format!(
+        "INSERT INTO tim_identity (id, cluster_identity, is_copy, missing_files) VALUES (1, ?, ?, ?) {conflict}"
+    );
+    let values = params![
+        identity.id.to_be_bytes().to_vec(),
+        identity.is_copy,
+        i64::from(identity.missing_files)
+    ];
+    transaction
+        .run(summary("INSERT", IDENTITY.name), &text, values)
+        .await
+        .map(drop)
 }
 
 #[cfg(test)]

@@ -91,15 +91,21 @@ pub async fn prepare(database: &Database) -> Result<(), StoreError> {
     Ok(())
 }
 
+/// The part of [`prepare`] that applies the missing steps and binds the database.
 #[tim_macros::boxed]
-async fn migrate_and_check(database: &Database) -> Result<(), StoreError> {
+pub(crate) async fn migrate_schema(database: &Database) -> Result<(), StoreError> {
     let mut backoff = Backoff::new(database.engine());
     loop {
         match prepare_once(database).await {
-            Ok(()) => break,
+            Ok(()) => return Ok(()),
             Err(error) => backoff.next(database, error).await?,
         }
     }
+}
+
+#[tim_macros::boxed]
+async fn migrate_and_check(database: &Database) -> Result<(), StoreError> {
+    migrate_schema(database).await?;
     database.refresh_key_state().await?;
     database.load_timeline().await?;
     keep_account_rule(database).await?;

@@ -20,20 +20,22 @@ use crate::sql::transaction::{Transaction, summary};
 pub(crate) use first_keys::FirstKeys;
 
 /// The tables that a backup reads besides those that it copies.
-const SETTINGS: [&str; 8] = [
+const SETTINGS: [&str; 9] = [
     "tim_account_rule",
     "tim_binding",
     "tim_copy",
     "tim_data_center",
     "tim_fence",
+    "tim_founding",
     "tim_migration",
     "tim_storage_key",
     "tim_timeline",
 ];
 /// The remaining tables whose rows must survive a crash.
-const LOGS: [&str; 5] = [
+const LOGS: [&str; 6] = [
     "tim_bootstrap",
     "tim_change",
+    "tim_identity",
     "tim_journal",
     "tim_rewind",
     "tim_writer",

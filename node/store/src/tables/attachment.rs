@@ -6,6 +6,7 @@
 
 mod carriers;
 mod copies;
+mod estimate;
 mod parts;
 mod quota;
 mod scan;
@@ -188,6 +189,10 @@ impl Key {
         (Slot(self.slot.cast_unsigned()), self.account, self.attachment)
     }
 
+    fn owner(&self) -> (Slot, RowKey) {
+        (Slot(self.slot.cast_unsigned()), self.account)
+    }
+
     fn row(&self, size: i64, sealed: Sealed, version: i64) -> entity::Attachment {
         let (slot, account, attachment) = self.primary();
         entity::Attachment {
@@ -310,6 +315,7 @@ pub async fn delete(
             transaction
                 .delete_by_key::<entity::Attachment>(key.primary())
                 .await?;
+            estimate::delete_if_unused(transaction, key.owner()).await?;
             Ok(Removal::Done)
         })
         .await

@@ -1,8 +1,7 @@
 //! The counters of storage budgets, and the sums for the cluster's ceilings. [`tim_core::budget`] has the
 //! rules.
 //!
-//! A counter is a row of `tim_remote_usage` in its account's slot. Its `bytes` are 0, so the sums for other
-//! clusters skip it. A lost or damaged one starts again at 0, and the next count corrects it.
+//! A lost or damaged counter starts again at 0, and the next count corrects it.
 
 mod count;
 
@@ -11,7 +10,7 @@ use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::placement::{self, SLOT_COUNT};
 
 use crate::sql::column::{KeyedId, RowSlot};
-use crate::sql::entity::{self, ATTACHMENT, MAILBOX, MAILBOX_ENTRY, REMOTE_USAGE};
+use crate::sql::entity::{self, ATTACHMENT, MAILBOX, MAILBOX_ENTRY, STORAGE_BUDGET};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
@@ -19,6 +18,7 @@ use crate::sql::schema::Table;
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::tables::relocated;
 
 pub use count::{CountPosition, count_storage};
 
@@ -46,7 +46,8 @@ pub async fn storage_usage(
             transaction
                 .admit_one(account.as_bytes(), epoch, Access::Read)
                 .await?;
-            Ok(counter_of(database, transaction.find(key).await?))
+            let row = relocated::find::<entity::StorageBudget>(transaction, key).await?;
+            Ok(counter_of(database, row))
         })
         .await
 }
@@ -59,17 +60,8 @@ pub async fn lease_storage(
     charge: Charge,
     limit: u64,
 ) -> Result<Lease, StoreError> {
-    database
-        .transact(Access::Write, async |transaction| {
-            let (before, version) = lock_counter(transaction, epoch, account).await?;
-            let mut usage = before;
-            let lease = usage.lease(charge, limit);
-            if usage != before {
-                write_counter(transaction, account, usage, version).await?;
-            }
-            Ok(lease)
-        })
-        .await
+    let lease = |usage: &mut Usage| usage.lease(charge, limit);
+    change_counter(database, epoch, account, &lease).await
 }
 
 /// See [`Usage::record_count`]. Safe to repeat.
@@ -80,17 +72,8 @@ pub async fn record_storage_count(
     before: Usage,
     bytes: u64,
 ) -> Result<(), StoreError> {
-    database
-        .transact(Access::Write, async |transaction| {
-            let (stored, version) = lock_counter(transaction, epoch, account).await?;
-            let mut usage = stored;
-            usage.record_count(&before, bytes);
-            if usage != stored {
-                write_counter(transaction, account, usage, version).await?;
-            }
-            Ok(())
-        })
-        .await
+    let record = |usage: &mut Usage| usage.record_count(&before, bytes);
+    change_counter(database, epoch, account, &record).await
 }
 
 /// Returns the size of a pool in some slots from `from` on, and the slot to continue at.
@@ -107,64 +90,58 @@ pub async fn pool_bytes(
         .await
 }
 
-fn counter_key(database: &Database, account: &AccountId) -> (Slot, RowKey, RowKey) {
-    let subject = database.keys().account(account);
-    let item = database.keys().usage_item(&subject, "budget", &[]);
-    (placement::slot(account.as_bytes()), subject, item)
+fn counter_key(database: &Database, account: &AccountId) -> (Slot, RowKey) {
+    (
+        placement::slot(account.as_bytes()),
+        database.keys().account(account),
+    )
 }
 
-fn counter_of(database: &Database, row: Option<entity::RemoteUsage>) -> Usage {
+fn counter_of(database: &Database, row: Option<entity::StorageBudget>) -> Usage {
     let Some(row) = row else {
         return Usage::default();
     };
-    let usage = database.decrypt(place(&REMOTE_USAGE, &[&row.subject.0, &row.item.0]), row.sealed);
+    let usage = database.decrypt(place(&STORAGE_BUDGET, &[&row.account.0]), row.sealed);
     usage.unwrap_or_default()
 }
 
 /// Deletes an account's counter. The caller has checked [`Transaction::may_remove`].
 pub(crate) async fn delete_counter(transaction: &Transaction, account: &AccountId) -> Result<(), StoreError> {
     let key = counter_key(&transaction.database, account);
-    transaction.delete_by_key::<entity::RemoteUsage>(key).await
+    relocated::delete::<entity::StorageBudget>(transaction, key).await
 }
 
-/// Returns the counter, and the version of its row or 0.
-async fn lock_counter(
-    transaction: &mut Transaction,
+/// Applies `change` under the counter's lock, and writes the counter if it differs.
+async fn change_counter<T: Send + 'static>(
+    database: &Database,
     epoch: Epoch,
     account: &AccountId,
-) -> Result<(Usage, i64), StoreError> {
-    transaction
-        .admit_one(account.as_bytes(), epoch, Access::Write)
-        .await?;
-    let key = counter_key(&transaction.database, account);
-    let row = transaction.lock::<entity::RemoteUsage>(key).await?;
-    let version = row.as_ref().map_or(0, |row| row.version);
-    Ok((counter_of(&transaction.database, row), version))
-}
-
-async fn write_counter(
-    transaction: &mut Transaction,
-    account: &AccountId,
-    usage: Usage,
-    version: i64,
-) -> Result<(), StoreError> {
-    let (slot, subject, item) = counter_key(&transaction.database, account);
-    let row = entity::RemoteUsage {
-        slot: RowSlot(slot),
-        subject: KeyedId(subject),
-        item: KeyedId(item),
-        bytes: 0,
-        sealed: transaction
-            .database
-            .encrypt(place(&REMOTE_USAGE, &[&subject, &item]), &usage)?,
-        version: version + 1,
-    };
-    match version {
-        // An absent row cannot be locked. If another transaction has created it meanwhile, this one is
-        // retried.
-        0 => transaction.insert_new(vec![row]).await,
-        _ => transaction.upsert(vec![row]).await,
-    }
+    change: &(dyn Fn(&mut Usage) -> T + Send + Sync),
+) -> Result<T, StoreError> {
+    let (slot, key) = counter_key(database, account);
+    database
+        .transact(Access::Write, async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Write)
+                .await?;
+            let (row, location) = relocated::lock::<entity::StorageBudget>(transaction, (slot, key)).await?;
+            let version = row.as_ref().map_or(0, |row| row.version);
+            let before = counter_of(database, row);
+            let mut usage = before;
+            let result = change(&mut usage);
+            if usage != before {
+                let sealed = database.encrypt(place(&STORAGE_BUDGET, &[&key]), &usage)?;
+                let row = entity::StorageBudget {
+                    slot: RowSlot(slot),
+                    account: KeyedId(key),
+                    sealed,
+                    version,
+                };
+                relocated::update(transaction, slot, location, row).await?;
+            }
+            Ok(result)
+        })
+        .await
 }
 
 async fn pool_bytes_in(

@@ -9,7 +9,7 @@
 //! | conversation | [`COUNTED`] | none: the events from before feature level 3 have been counted |
 //! | conversation | address | [`RemoteRecord::Participant`] |
 //! | address | kind | [`RemoteRecord::KeyRecord`], [`RemoteRecord::Profile`] |
-//! | local account | kind | none: the row holds the counter of its storage budget |
+//! | local account | kind | none: the counter of its storage budget, from before feature level 8 |
 
 use std::collections::BTreeMap;
 

@@ -4,7 +4,6 @@
 //! A token is stored in the partition of its hash, and is found by its value alone. Its owner is encrypted in
 //! the row.
 
-mod borrowed;
 mod lists;
 
 use sea_orm::{ColumnTrait as _, Condition};
@@ -24,13 +23,10 @@ use crate::sql::transaction::Transaction;
 use crate::sql::withdrawal::Withdrawal;
 
 pub use crate::sql::withdrawal::BOT_WEBHOOKS_ID;
-pub use borrowed::{
-    Counter, CreationRecord, change_or_create, count_up, creation_record, put_creation_record,
-};
 pub use lists::{BotWebhook, change_items, invitation_codes_id, list_items};
 
 /// Returns the cell that holds a token's encrypted owner.
-fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
+pub(super) fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {
     Place {
         table: &TOKEN,
         column: "owner",

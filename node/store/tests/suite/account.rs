@@ -159,26 +159,29 @@ async fn token_is_redeemed_exactly_once(engine: Engine) {
 async fn redeeming_a_replaced_token_raises_its_version(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = fresh.node().await;
+    token::put(&database, EPOCH, b"secret", b"alice", 1_000)
+        .await
+        .unwrap();
+    let release = |row: &mut TokenRow| {
+        row.used = false;
+        true
+    };
+    let tokens = [(b"secret".to_vec(), EPOCH)];
     let replace_and_take = async || {
         for _ in 0..3 {
-            let creation_record = token::CreationRecord {
-                created_ns: 1,
-                expires_ms: 1_000,
-            };
-            let replaced = token::put_creation_record(&database, EPOCH, b"secret", creation_record);
-            replaced.await.unwrap();
+            token::change(&database, &tokens, &release).await.unwrap();
         }
         assert!(token::take(&database, EPOCH, b"secret", 0).await.unwrap());
         assert!(!token::take(&database, EPOCH, b"secret", 0).await.unwrap());
     };
     replace_and_take().await;
-    assert_eq!(fresh.sum("version", "tim_token").await, "4");
+    assert_eq!(fresh.sum("version", "tim_token").await, "5");
 
     let begin_copy = "UPDATE tim_fence SET copying = 1, operation = 'split', other = 'd1', moving_from = 0";
     fresh.sql(begin_copy).await;
     replace_and_take().await;
-    assert_eq!(fresh.sum("version", "tim_token").await, "8");
-    assert_eq!(fresh.sum("version", "tim_change").await, "8");
+    assert_eq!(fresh.sum("version", "tim_token").await, "9");
+    assert_eq!(fresh.sum("version", "tim_change").await, "9");
 }
 
 async fn unknown_or_expired_token_is_refused(engine: Engine) {

@@ -6,7 +6,7 @@ use tim_core::placement;
 use tim_store::attachment::{
     self, Attachment, AttachmentState, Carrier, Exceeded, MessageState, Quota, Replication, ScanCursor, Usage,
 };
-use tim_store::{Limits, Removal, StoreError};
+use tim_store::{Database, Limits, Removal, StoreError};
 
 use crate::support::{
     EPOCH, Engine, Fresh, Pair, append_one, next_key, on_every_engine, stored, submission, with_friends,
@@ -16,6 +16,7 @@ on_every_engine!(
     concurrent_reservations_fill_the_quota_exactly,
     record_changes_by_version_and_follows_its_message,
     copy_is_reserved_once_and_listed_by_slot_and_owner,
+    files_are_summed_only_when_their_bound_reaches_a_limit,
 );
 
 pub(crate) const QUOTA: Quota = Quota {
@@ -43,7 +44,7 @@ pub(crate) fn reservation(pair: &Pair, size: u64) -> Attachment {
 async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let pair = Pair::new("alice", "bob");
-    let database = fresh.node().await;
+    let database = fresh.newest_node().await;
     let reserve = async |size| {
         let attachment = reservation(&pair, size);
         attachment::reserve(&database, EPOCH, &attachment, QUOTA)
@@ -72,6 +73,48 @@ async fn concurrent_reservations_fill_the_quota_exactly(engine: Engine) {
         .await
         .unwrap();
     assert_eq!((own, rest), (first, (second, None)));
+}
+
+async fn files_are_summed_only_when_their_bound_reaches_a_limit(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let pair = Pair::new("alice", "bob");
+    let held = fresh.node().await;
+    let raised = fresh.newest_node().await;
+    let quota = Quota { pending: 2, ..QUOTA };
+    let reserve = async |database: &Database, size: u64| {
+        let file = reservation(&pair, size);
+        let reserved = attachment::reserve(database, EPOCH, &file, quota).await;
+        reserved.unwrap().map(|()| file.id)
+    };
+    let release = async |id| {
+        let found = attachment::find(&raised, EPOCH, &pair.one, id).await;
+        let mut record = found.unwrap().unwrap();
+        record.state = AttachmentState::Released { multipart: None };
+        let replaced = attachment::replace(&raised, EPOCH, &record).await;
+        assert!(replaced.unwrap().is_some());
+    };
+    let bound = async || fresh.sum("bytes", "tim_file_usage").await;
+    let rows = async || fresh.sql("SELECT COUNT(*) FROM tim_file_usage").await;
+
+    let mut ids = vec![reserve(&held, 100).await.unwrap()];
+    assert_eq!(rows().await, "0");
+    // A sum would leave out the released files. A node that has not learnt of the level raises the bound too.
+    for database in [&raised, &held, &raised, &held] {
+        let id = reserve(database, 200).await.unwrap();
+        release(id).await;
+        ids.push(id);
+    }
+    assert_eq!(bound().await, "900");
+    ids.push(reserve(&raised, 300).await.unwrap());
+    assert_eq!(bound().await, "400");
+    assert_eq!(reserve(&raised, 601).await, Err(Exceeded::Bytes { used: 400 }));
+    assert_eq!(reserve(&raised, 1).await, Err(Exceeded::Pending));
+
+    for id in ids {
+        assert_eq!(rows().await, "1");
+        attachment::delete(&raised, EPOCH, &pair.one, id).await.unwrap();
+    }
+    assert_eq!(rows().await, "0");
 }
 
 async fn copy_is_reserved_once_and_listed_by_slot_and_owner(engine: Engine) {

@@ -60,6 +60,7 @@ mod poolers;
 mod push;
 mod read;
 mod released;
+mod relocated;
 mod repair;
 mod repartition;
 mod replication;

@@ -50,10 +50,11 @@ const SMALL: [&str; 9] = [
     "waiting",
     "counted",
 ];
-/// Intended scans: of conversations after a rewind, of tokens, which live for minutes, and of account blocks.
-const WALKS: [&str; 4] = [
+/// Intended scans: of conversations after a rewind, and of tokens, records and blocks that expire.
+const WALKS: [&str; 5] = [
     "SELECT slot, conversation, head, last_timestamp_ns, relations, version FROM tim_conversation WHERE slot ",
     "FROM tim_token WHERE 1 = 1 ORDER BY slot, token LIMIT",
+    "FROM tim_expiring_record WHERE 1 = 1 ORDER BY slot, record, kind LIMIT",
     "FROM tim_account_block WHERE 1 = 1 ORDER BY slot, account LIMIT",
     "until_ms > ? AND version > ?",
 ];

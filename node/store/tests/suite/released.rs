@@ -74,7 +74,7 @@ const TEXTS: [(&str, u64, &str); 7] = [
 
 /// Tables without user data. `prepare`, `migrate_online`, `check_cluster`, `tenants` and the node test in
 /// `tim-cli` cover those that a cluster still reads.
-const CONTROL_TABLES: &str = "'tim_migration', 'tim_online_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change', 'tim_storage_key', 'tim_timeline', 'tim_rewind', 'tim_writer', 'tim_journal', 'tim_job'";
+const CONTROL_TABLES: &str = "'tim_migration', 'tim_online_migration', 'tim_binding', 'tim_bootstrap', 'tim_account_rule', 'tim_fence', 'tim_copy', 'tim_change', 'tim_storage_key', 'tim_timeline', 'tim_rewind', 'tim_writer', 'tim_journal', 'tim_job', 'tim_founding', 'tim_identity'";
 
 /// The two databases of a fixture, and a count of the rows that have been read from them.
 struct Released {

@@ -172,6 +172,15 @@ impl Fresh {
         migration::create_fences(&database, &whole("d0")).await.unwrap();
         database
     }
+
+    /// Like [`Self::node`], for a node that has learnt of the newest feature level before the others.
+    pub(crate) async fn newest_node(&self) -> Database {
+        let (store, database) = self.raw_node();
+        migration::prepare(&database).await.unwrap();
+        migration::create_fences(&database, &whole("d0")).await.unwrap();
+        store.features().raise(tim_core::feature::FeatureLevel::SUPPORTED);
+        database
+    }
 }
 
 pub(crate) fn node_with(cluster: &str, key: [u8; 32], name: &str, dsn: &str) -> (Store, Database) {

@@ -178,7 +178,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 47] = [
+const TABLES: [&str; 50] = [
     "binding",
     "bootstrap",
     "fence",
@@ -226,6 +226,9 @@ const TABLES: [&str; 47] = [
     "name_scan",
     "linked_identity",
     "message_block",
+    "expiring_record",
+    "storage_budget",
+    "file_usage",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

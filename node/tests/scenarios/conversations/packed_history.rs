@@ -87,7 +87,7 @@ async fn only_a_new_cluster_packs_by_default() {
 
     // An upgraded cluster has no founding record.
     let file = cluster.directory.path().join("data/d0.db");
-    sqlite::query(&file, "DELETE FROM tim_account_rule WHERE id = -8");
+    sqlite::query(&file, "DELETE FROM tim_founding");
     let age = "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000 WHERE seq <= 4";
     sqlite::query(&file, age);
     expect_history(&mut cluster, 0, 0).await;

@@ -297,7 +297,9 @@ async fn no_second_owner_is_created_without_a_fresh_witness() {
     let response = site.api("POST", "/import?mode=apply", record).await;
     assert!(response.1.to_string().contains("TIM-S175"), "{response:?}");
 
-    in_d0("CREATE TRIGGER broken BEFORE INSERT ON tim_token BEGIN SELECT RAISE(ABORT, 'broken'); END");
+    in_d0(
+        "CREATE TRIGGER broken BEFORE INSERT ON tim_expiring_record BEGIN SELECT RAISE(ABORT, 'broken'); END",
+    );
     let auth = raw::auth(&name, "secret");
     let ack = raw::post(cluster.port(0), Command::Register, Encoding::Thrift, &auth).await;
     assert!(!ack.ok, "{ack:?}");
@@ -306,7 +308,7 @@ async fn no_second_owner_is_created_without_a_fresh_witness() {
     assert!(can_register(cluster, &name).await);
 
     // A dismissed witness does not hide the owner on the next copy.
-    in_d0("UPDATE tim_token SET used = 1");
+    in_d0("UPDATE tim_expiring_record SET expires_ms = 0");
     point_at(cluster, &copy.replace("copy.db", "next.db")).await;
     let mut second = cluster.person(0, &name).await;
     second.befriend(&mut friend).await;

@@ -169,7 +169,7 @@ async fn emptied_database_is_not_new_in_a_cluster_without_a_control_group() {
     virtual_time::settle();
     sqlite::query(&file(&cluster, "d0"), "DELETE FROM tim_bootstrap");
     // The second database keeps its tables, but loses its fence and the records of the founding.
-    for table in ["tim_bootstrap", "tim_fence", "tim_account_rule WHERE id = -8"] {
+    for table in ["tim_bootstrap", "tim_fence", "tim_founding"] {
         sqlite::query(&file(&cluster, "d1"), &format!("DELETE FROM {table}"));
     }
     cluster.spawn(0);

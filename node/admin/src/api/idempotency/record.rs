@@ -4,7 +4,7 @@
 //! repeat takes the key over.
 
 use serde::{Deserialize, Serialize};
-use tim_store::TokenRow;
+use tim_store::expiring_record::ExpiringRecord;
 
 /// How long a response is kept at most.
 pub const KEPT_MS: i64 = 86_400_000;
@@ -52,24 +52,24 @@ pub enum Claim {
 }
 
 impl Record {
-    fn of(row: &TokenRow) -> Option<Self> {
-        serde_json::from_slice(&row.owner).ok()
+    fn of(row: &ExpiringRecord) -> Option<Self> {
+        serde_json::from_slice(&row.value).ok()
     }
 
     fn is_equal(&self, attempt: Attempt) -> bool {
         self.body == attempt.body || self.meaning == Some(attempt.meaning)
     }
 
-    fn store(&self, row: &mut TokenRow) -> bool {
+    fn store(&self, row: &mut ExpiringRecord) -> bool {
         // Serialising plain data cannot fail.
-        row.owner = serde_json::to_vec(self).unwrap_or_default();
+        row.value = serde_json::to_vec(self).unwrap_or_default();
         true
     }
 }
 
 /// The methods that change a row return whether they did. Each is safe to repeat.
 impl Attempt {
-    pub fn claim(self, row: &mut TokenRow, now_ms: i64) -> bool {
+    pub fn claim(self, row: &mut ExpiringRecord, now_ms: i64) -> bool {
         let earlier = Record::of(row).filter(|_| row.expires_ms > now_ms);
         let is_taken = |record: &Record| {
             record.response.is_some() || record.lease_end_ms > now_ms || !record.is_equal(self)
@@ -90,7 +90,7 @@ impl Attempt {
     }
 
     /// Interprets the row after [`Self::claim`].
-    pub fn outcome(self, row: &TokenRow) -> Claim {
+    pub fn outcome(self, row: &ExpiringRecord) -> Claim {
         let Some(record) = Record::of(row) else {
             return Claim::Busy;
         };
@@ -107,13 +107,13 @@ impl Attempt {
     }
 
     /// Sets the end of the lease, unless another attempt has taken over. An end in the past releases the key.
-    pub fn lease_until(self, row: &mut TokenRow, lease_end_ms: i64) -> bool {
+    pub fn lease_until(self, row: &mut ExpiringRecord, lease_end_ms: i64) -> bool {
         let own = Record::of(row).filter(|record| record.attempt == self.id);
         own.is_some_and(|own| Record { lease_end_ms, ..own }.store(row))
     }
 
     /// Frees the key and lets the row expire, after a refusal that has changed nothing.
-    pub fn discard(self, row: &mut TokenRow) -> bool {
+    pub fn discard(self, row: &mut ExpiringRecord) -> bool {
         let is_own = self.lease_until(row, 0);
         if is_own {
             row.expires_ms = 0;
@@ -122,7 +122,7 @@ impl Attempt {
     }
 
     /// Keeps the response until `expires_ms` at most, unless another attempt has taken over.
-    pub fn finish(self, row: &mut TokenRow, response: &str, expires_ms: i64) -> bool {
+    pub fn finish(self, row: &mut ExpiringRecord, response: &str, expires_ms: i64) -> bool {
         let Some(mut own) = Record::of(row).filter(|record| record.attempt == self.id) else {
             return false;
         };

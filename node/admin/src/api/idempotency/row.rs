@@ -18,7 +18,7 @@ use tim_catalogue::administration::{IDEMPOTENCY_KEY_IN_USE, TIMED_OUT};
 use tim_core::backoff::Backoff;
 use tim_node_runtime::databases::Databases;
 use tim_node_runtime::{clock, random};
-use tim_store::TokenRow;
+use tim_store::expiring_record::ExpiringRecord;
 
 /// A repeat checks this often whether a concurrent request has ended, which takes about 4 seconds.
 const CHECKS_MAX: u32 = 10;
@@ -74,7 +74,7 @@ impl Keys {
     /// Waits for a concurrent equal request, and refuses this one if the key belongs to another.
     #[crate::boxed]
     pub(super) async fn claim(&self, databases: &Databases) -> Result<Turn, Problem> {
-        let claim = |row: &mut TokenRow| self.attempt.claim(row, clock::wall_ms());
+        let claim = |row: &mut ExpiringRecord| self.attempt.claim(row, clock::wall_ms());
         for check in 0..CHECKS_MAX {
             let row = databases.change_replay(&self.row, &claim).await;
             match self.attempt.outcome(&row.map_err(Problem::database)?) {
@@ -100,7 +100,7 @@ impl Keys {
         databases: &Databases,
         work: BoxFuture<'_, Result<Value, Problem>>,
     ) -> Result<Value, Problem> {
-        let renew = |row: &mut TokenRow| self.attempt.lease_until(row, clock::wall_ms() + LEASE_MS);
+        let renew = |row: &mut ExpiringRecord| self.attempt.lease_until(row, clock::wall_ms() + LEASE_MS);
         let (done, mut ended) = tokio::sync::oneshot::channel::<()>();
         // A renewal is never dropped halfway, or it could follow the release.
         let renewals = async {
@@ -120,7 +120,7 @@ impl Keys {
         let is_refused = result
             .as_ref()
             .is_err_and(|problem| problem.status().is_client_error());
-        let end = |row: &mut TokenRow| match &encrypted {
+        let end = |row: &mut ExpiringRecord| match &encrypted {
             Some(response) => self.attempt.finish(row, response, expires_ms.unwrap_or(i64::MAX)),
             None if is_refused => self.attempt.discard(row),
             None => self.attempt.lease_until(row, 0),

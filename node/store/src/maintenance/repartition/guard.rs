@@ -11,7 +11,9 @@ use super::deletions::with_deletion_record;
 use super::verified::{Stage, Verified};
 use super::{Move, hold_at};
 use crate::sql::connection::within;
-use crate::sql::entity::{ACCOUNT_DELETION, HOSTING_TASK, MAILBOX_ENTRY, MOVING, OUTBOX, OWED, TOKEN};
+use crate::sql::entity::{
+    ACCOUNT_DELETION, EXPIRING_RECORD, HOSTING_TASK, MAILBOX_ENTRY, MOVING, OUTBOX, OWED, TOKEN,
+};
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, FenceState};
 use crate::sql::rows::MAX_PIECE_ROWS;
@@ -21,8 +23,9 @@ use crate::sql::transaction::Transaction;
 use crate::system::table_checks::{FirstKeys, Tables};
 
 /// The tables that nodes empty in normal operation.
-static QUEUES: [&Table; 6] = [
+static QUEUES: [&Table; 7] = [
     &TOKEN,
+    &EXPIRING_RECORD,
     &ACCOUNT_DELETION,
     &OUTBOX,
     &OWED,

@@ -145,6 +145,8 @@ async fn mark_restored(transaction: &Transaction) -> Result<(), StoreError> {
 /// Binds the database to another cluster, which will found its own control group, treat the data as
 /// restored, and start as a copy.
 pub async fn bind_clone(database: &Database, cluster: &str) -> Result<(), StoreError> {
+    // The dump of an older release has no table for the identity.
+    migration::migrate_schema(database).await?;
     database
         .transact(Access::Write, async |transaction| {
             migration::check_binding(transaction).await?;

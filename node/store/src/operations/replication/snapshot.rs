@@ -297,6 +297,8 @@ mod tests {
                 "tim_attachment",
                 "tim_bot_webhook",
                 "tim_directory",
+                "tim_expiring_record",
+                "tim_file_usage",
                 "tim_host",
                 "tim_hosting_task",
                 "tim_invitation_code",
@@ -316,6 +318,7 @@ mod tests {
                 "tim_segment_account",
                 "tim_segment_progress",
                 "tim_signed_event",
+                "tim_storage_budget",
                 "tim_token"
             ]
         );

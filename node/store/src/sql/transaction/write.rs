@@ -132,6 +132,20 @@ impl Transaction {
         }
     }
 
+    /// Keeps other transactions from inserting a row's key until this one ends, by inserting and deleting the
+    /// row. Returns `false` if the key has a row already.
+    pub(crate) async fn lock_absent_key<M: Model>(&self, row: M) -> Result<bool, StoreError> {
+        let key = row.key();
+        let inserted = self
+            .write_verbatim(M::table(), vec![row.into_cells()], OnConflict::Absent)
+            .await?;
+        if inserted == 0 {
+            return Ok(false);
+        }
+        self.delete_unrecorded::<M>(M::key_cells(key)).await?;
+        Ok(true)
+    }
+
     /// Locks a key that never has a row, by inserting and deleting one. That leaves nothing to record.
     pub(crate) async fn lock_unused_key<M: Model>(&self, row: M) -> Result<(), StoreError> {
         let key = row.key();

@@ -11,7 +11,7 @@ use super::{SCHEMA_VERSION, begin_to_migrate, prepare};
 use crate::sql::dsn::Engine;
 use crate::sql::entity::MOVING;
 use crate::sql::keys::StorageKeys;
-use crate::sql::schema::{CHANGE, Kind as ColumnKind, Table};
+use crate::sql::schema::{CHANGE, FOUNDING, IDENTITY, Kind as ColumnKind, Table};
 use crate::sql::store::{Database, Store, StoreConfig};
 use crate::sql::transaction::summary;
 
@@ -92,7 +92,7 @@ fn open(dsn: &str) -> Database {
 }
 
 fn described() -> impl Iterator<Item = &'static Table> {
-    MOVING.into_iter().chain([&CHANGE])
+    MOVING.into_iter().chain([&CHANGE, &FOUNDING, &IDENTITY])
 }
 
 /// Creates the tables from their descriptions.

@@ -2,6 +2,7 @@
 
 use tim_core::id::{AccountId, Epoch, MessageKey};
 
+use super::estimate::Estimate;
 use super::{Attachment, FIRST_SETTLED_VERSION, Key, attachment_key, encrypt_attachment};
 use crate::sql::column::Sealed;
 use crate::sql::dsn::Engine;
@@ -79,9 +80,21 @@ pub async fn reserve(
             {
                 return Ok(Ok(()));
             }
-            let admitted = quota.admit(usage_in(transaction, key).await?, attachment.size);
+            let stored = transaction.lock::<entity::FileUsage>(key.owner()).await?;
+            let version = stored.as_ref().map(|stored| stored.version);
+            let estimate = match stored {
+                Some(stored) => Estimate::read(transaction, stored).await?,
+                None => None,
+            };
+            // Only the exact sum causes a refusal.
+            let estimate = match estimate {
+                Some(estimate) if quota.admit(estimate.usage(), attachment.size).is_ok() => estimate,
+                _ => Estimate::exact(usage_in(transaction, key).await?),
+            };
+            let admitted = quota.admit(estimate.usage(), attachment.size);
             if admitted.is_ok() {
                 transaction.insert_new(vec![row.clone()]).await?;
+                estimate.raise(transaction, &row, version).await?;
             }
             Ok(admitted)
         })

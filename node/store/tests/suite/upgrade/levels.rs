@@ -59,6 +59,7 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         }
         if level >= FeatureLevel(8) {
             provenance::is_as_filled(&database).await;
+            crate::relocated::is_as_filled(&database).await;
         }
         let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
             .await
@@ -89,6 +90,7 @@ async fn fill_a_database_of_each_new_level() {
         partners::fill(&database).await;
         derived_access::fill(&database).await;
         provenance::fill(&database).await;
+        crate::relocated::write_each(&database).await;
         fill(&database, schema).await;
         packed::fill(&fresh).await;
         let mut text = format!("-- schema {schema}\n");

@@ -96,6 +96,12 @@ async fn of_mailboxes() {
     let cluster = TestCluster::start(1, &["d0"]).await;
     cluster.register(0, "alice").await;
     let mut account = Raw::online(cluster.port(0), "alice", None, Encoding::Json).await;
+    for (table, _) in tables(&["quota"]) {
+        check(&cluster, &table, async || {
+            assert!(mailboxes::token(&mut account, 1).await.is_err());
+        })
+        .await;
+    }
     let token = mailboxes::token(&mut account, 1).await.unwrap();
     let mut visitor = Visitor::on(Raw::connect(cluster.port(0)).await).await;
     assert_eq!(visitor.run(op::CREATE_MAILBOX, (1, 1), token).await, 0);

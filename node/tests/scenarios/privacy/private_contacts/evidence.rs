@@ -17,8 +17,6 @@ use tokio::runtime::Runtime;
 const STORAGE_KEY: [u8; 32] = [7; 32];
 /// The size of a row key. Any two records that share so many random bytes can be joined.
 const KEY_BYTES: usize = 16;
-/// The table and ID of the row with the cluster's identity, a random number that is not encrypted.
-const IDENTITY_ROW: (&str, &str) = ("tim_account_rule", "-50");
 /// The source of the withdrawal log's records.
 pub(super) const WITHDRAWAL_LOG: &str = "withdrawal log";
 
@@ -199,9 +197,8 @@ fn decrypt_row(table: &str, columns: &[Vec<Cell>], row: &[Cell]) -> Record {
     if table == "tim_journal" {
         keys.extend(row[1].text().parse::<u128>().unwrap().to_be_bytes());
     }
-    let is_plain = table == IDENTITY_ROW.0 && row[0].text() == IDENTITY_ROW.1;
     let open = |(column, cell): (&Vec<Cell>, &Cell)| {
-        if is_plain || !cell.is_binary || cell.bytes.len() <= KEY_BYTES {
+        if !cell.is_binary || cell.bytes.len() <= KEY_BYTES {
             return cell.bytes.clone();
         }
         let column = column[0].text();

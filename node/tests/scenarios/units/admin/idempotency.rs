@@ -1,7 +1,7 @@
 //! The state of the requests that share an idempotency key.
 
 use tim_node_admin::internals::{Attempt, Claim, KEPT_MS, LEASE_MS};
-use tim_store::TokenRow;
+use tim_store::expiring_record::ExpiringRecord;
 
 fn attempt(id: u64, body: u8) -> Attempt {
     Attempt {
@@ -11,22 +11,14 @@ fn attempt(id: u64, body: u8) -> Attempt {
     }
 }
 
-fn empty() -> TokenRow {
-    TokenRow {
-        owner: Vec::new(),
-        expires_ms: 0,
-        used: false,
-    }
-}
-
-fn claim(attempt: Attempt, row: &mut TokenRow, now_ms: i64) -> Claim {
+fn claim(attempt: Attempt, row: &mut ExpiringRecord, now_ms: i64) -> Claim {
     attempt.claim(row, now_ms);
     attempt.outcome(row)
 }
 
 #[test]
 fn repeat_takes_over_only_after_the_lease_and_the_first_attempt_then_changes_nothing() {
-    let mut row = empty();
+    let mut row = ExpiringRecord::default();
     let [first, second] = [1, 2].map(|id| attempt(id, 0));
     for now_ms in [1, 2] {
         assert_eq!(claim(first, &mut row, now_ms), Claim::Own { begun_ms: 1 });
@@ -49,7 +41,7 @@ fn only_an_equal_request_continues_a_failed_one() {
         (0, true, Claim::Own { begun_ms: 2 }),
         (1, true, Claim::Own { begun_ms: 2 }),
     ] {
-        let mut row = empty();
+        let mut row = ExpiringRecord::default();
         let first = attempt(1, 0);
         claim(first, &mut row, 1);
         if is_refused {
@@ -63,16 +55,16 @@ fn only_an_equal_request_continues_a_failed_one() {
 
 #[test]
 fn another_spelling_is_equal_unless_the_last_release_has_written_the_row() {
-    let mut row = empty();
+    let mut row = ExpiringRecord::default();
     claim(attempt(1, 0), &mut row, 0);
     let respelled = Attempt {
         body: [1; 32],
         ..attempt(2, 0)
     };
     assert_eq!(claim(respelled, &mut row, 1), Claim::Busy);
-    let mut record: serde_json::Value = serde_json::from_slice(&row.owner).unwrap();
+    let mut record: serde_json::Value = serde_json::from_slice(&row.value).unwrap();
     record.as_object_mut().unwrap().remove("meaning").unwrap();
-    row.owner = record.to_string().into_bytes();
+    row.value = record.to_string().into_bytes();
     assert_eq!(claim(respelled, &mut row, 1), Claim::OtherBody);
     assert_eq!(claim(attempt(3, 0), &mut row, 1), Claim::Busy);
 }
@@ -80,7 +72,7 @@ fn another_spelling_is_equal_unless_the_last_release_has_written_the_row() {
 #[test]
 fn response_is_kept_for_a_day_or_until_its_secret_expires() {
     for (secret_end_ms, end_ms) in [(i64::MAX, KEPT_MS), (500, 500)] {
-        let mut row = empty();
+        let mut row = ExpiringRecord::default();
         claim(attempt(1, 0), &mut row, 0);
         attempt(1, 0).finish(&mut row, "response", secret_end_ms);
         let response = "response".to_owned();
