@@ -10,6 +10,7 @@ use crate::view::{NodeInfo, View};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty<'a> {
     Retention(&'a DatabaseName),
+    /// The segments' index of accounts, and their search filters.
     SegmentIndex(&'a DatabaseName),
     Packing(&'a DatabaseName),
     JournalTrimming(&'a DatabaseName),

@@ -32,6 +32,7 @@ pub enum Kind {
     AccountIndex,
     NameIndex,
     SegmentIndex,
+    SearchFilters,
     MentionIndex,
     OnlineMigration,
     RowExpiry,
@@ -51,7 +52,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::AccountDeletion,
         Self::RoomErasure,
         Self::Retention,
@@ -62,6 +63,7 @@ impl Kind {
         Self::AccountIndex,
         Self::NameIndex,
         Self::SegmentIndex,
+        Self::SearchFilters,
         Self::MentionIndex,
         Self::OnlineMigration,
         Self::RowExpiry,
@@ -91,6 +93,7 @@ impl Kind {
             | Self::AccountIndex
             | Self::NameIndex
             | Self::SegmentIndex
+            | Self::SearchFilters
             | Self::MentionIndex
             | Self::Packing
             | Self::OnlineMigration => true,
@@ -125,6 +128,7 @@ impl Kind {
             Self::AccountIndex => "account index",
             Self::NameIndex => "name index",
             Self::SegmentIndex => "segment index",
+            Self::SearchFilters => "search filters",
             Self::MentionIndex => "mention index",
             Self::OnlineMigration => "online migration",
             Self::RowExpiry => "row expiry",

@@ -47,6 +47,7 @@ pub mod push;
 pub mod retention;
 pub mod rewinds;
 mod search;
+pub mod search_filters;
 mod send;
 mod send_hook;
 mod service;

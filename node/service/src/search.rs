@@ -22,6 +22,7 @@ use tim_core::id::{AccountId, Mid, Seq};
 use tim_core::inbox::search::{Cursor, Position, Search as Merge, Step};
 use tim_core::inbox::{BadToken, HistoryRange, Key};
 use tim_node_runtime::Runtime;
+use tim_store::search_filter::Sieve;
 use tim_store::{AnnotatedPage, PageShape};
 use tim_wire::extension::{Needle, TimHistoryItem, TimResponse};
 use tokio::time::Instant;
@@ -55,6 +56,8 @@ struct Access {
     head: Option<Seq>,
     /// The account's last join.
     joined: Mid,
+    /// `None` if it is replicated.
+    sieve: Option<Sieve>,
 }
 
 /// The matches in a slice, newest first, and its last message unless none is older.
@@ -276,7 +279,7 @@ impl Scanner<'_> {
     /// Scans one slice of a conversation.
     async fn scan(&mut self, index: usize, up_to: Mid) -> Result<(), Error> {
         let chat = self.chats[index].clone();
-        let access = match self.visibilities.remove(&index) {
+        let mut access = match self.visibilities.remove(&index) {
             Some(access) => access,
             None => match self.search.access.readable_with_rows(self.viewer, &chat).await {
                 // The account has left since its list was read.
@@ -289,16 +292,43 @@ impl Scanner<'_> {
                     visibility,
                     head: reader.head,
                     joined: reader.member.as_ref().map_or(Mid(0), mentions::last_join),
+                    sieve: reader.head.map(Sieve::new),
                 },
             },
         };
         let (matches, last) = match self.needle {
-            Some(needle) => self.scan_text(needle, &chat, &access, up_to).await?,
+            Some(needle) => match self.skip_segments(needle, &chat, &mut access, up_to).await? {
+                Some(first) if first.mid > Mid(1) => (Vec::new(), Some(first)),
+                Some(_) => (Vec::new(), None),
+                None => self.scan_text(needle, &chat, &access, up_to).await?,
+            },
             None => self.scan_mentions(&chat, &access, up_to).await?,
         };
         self.visibilities.insert(index, access);
         self.merge.scanned(matches, last);
         Ok(())
+    }
+
+    /// Returns the start of the segments from `up_to` backwards that their filters rule out, if any.
+    async fn skip_segments(
+        &mut self,
+        needle: &Needle,
+        chat: &Chat,
+        access: &mut Access,
+        up_to: Mid,
+    ) -> Result<Option<Position>, Error> {
+        let Some(sieve) = &mut access.sieve else {
+            return Ok(None);
+        };
+        let up_to = Seq(up_to.0);
+        if let Some(query) = sieve.query(needle.words(), &access.visibility, up_to) {
+            let conversation = chat.conversation(self.viewer);
+            let databases = &self.search.runtime.databases;
+            let sifted = databases.sift_segments(&conversation, query).await?;
+            self.budget.bytes = self.budget.bytes.saturating_sub(sifted.bytes as u64);
+            sieve.add(sifted);
+        }
+        Ok(sieve.skip(up_to))
     }
 
     async fn scan_text(

@@ -22,6 +22,9 @@ pub fn list() -> Vec<Task> {
         Task::job(Kind::SegmentIndex, "Records where each account's messages are")
             .after(may_change_data)
             .runs(|service| deletion::segments::run(Arc::clone(&service.runtime))),
+        Task::job(Kind::SearchFilters, "Records the words of each segment")
+            .after(may_change_data)
+            .runs(|service| crate::search_filters::run(Arc::clone(&service.runtime))),
         Task::job(Kind::MentionIndex, "Indexes the mentions in old messages, once")
             .after(may_change_data)
             .runs(|service| crate::mention_index::run(Arc::clone(&service.runtime))),

@@ -44,7 +44,7 @@ pub use system::{
 pub use tables::{
     account_index, account_row, annotation, attachment, block, budget, cursor, deletion, device,
     expiring_record, grant, host, hosting_task, ids, live, mailbox, member_state, mention, message, outbox,
-    owed, peer, push, remote_usage, report, room, roster, segment, token,
+    owed, peer, push, remote_usage, report, room, roster, search_filter, segment, token,
 };
 
 pub use maintenance::probe::RareRows;

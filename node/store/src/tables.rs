@@ -37,6 +37,7 @@ pub(crate) mod replica;
 pub mod report;
 pub mod room;
 pub mod roster;
+pub mod search_filter;
 pub mod segment;
 pub(crate) mod signed_event;
 pub mod token;

@@ -84,4 +84,15 @@ impl Visibility {
         let is_inside = self.windows.as_ref().is_none_or(|all| all.contains(seq));
         is_inside && !self.cleared.contains(mid)
     }
+
+    /// Returns whether the entries from `first` to `last` lie in one readable range, and none is cleared. The
+    /// conversation must not be replicated.
+    #[must_use]
+    pub fn shows_all(&self, first: Seq, last: Seq) -> bool {
+        let is_inside = self.windows.as_ref().is_none_or(|all| {
+            let mut windows = all.as_slice().iter();
+            windows.any(|window| window.after < first && window.until.is_none_or(|until| until >= last))
+        });
+        is_inside && self.cleared.last_seq() < first
+    }
 }

@@ -13,6 +13,7 @@ use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::placement;
 use tim_core::session::{self, Event};
 use tim_store::job::KeyCursor;
+use tim_store::search_filter::{self, FilterQuery, Sifted};
 use tim_store::{
     Admitted, Annotated, AnnotatedPage, HistoryQuery, HistoryReader, MentionPage, MentionQuery, PageShape,
     Position, PositionQuery, Priority, StoreError, annotation, backlog, history, load, mention,
@@ -128,6 +129,8 @@ forward! {
         -> Vec<Mid> => history::existing_messages, read(&conversation.0);
     pub fn mentions(conversation: &ConversationId, query: MentionQuery<'_>) -> MentionPage
         => history::mentions, read(&conversation.0);
+    pub fn sift_segments(conversation: &ConversationId, query: FilterQuery<'_>) -> Sifted
+        => search_filter::sift, read(&conversation.0);
     pub fn have_mentions(conversations: &[ConversationId], account: &AccountId) -> Vec<bool>
         => mention::is_indexed, each(|conversation| &conversation.0[..]);
     pub fn has_all_mentions() -> bool => mention::backfill::is_complete, read_slot(Slot(0));

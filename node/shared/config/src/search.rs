@@ -3,7 +3,7 @@
 use crate::LoadError;
 use serde::{Deserialize, Serialize};
 
-/// Section `[search]`: message search. It has no index, so each request reads and decrypts messages until its
+/// Section `[search]`: message search. Each request reads and decrypts filters and messages until its
 /// page is full or a budget is spent, and returns a token to continue with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -18,7 +18,7 @@ pub struct Search {
     pub time_budget_millis: u64,
     /// Number of messages after which a request stops scanning.
     pub messages_per_request_max: u32,
-    /// Size of the messages after which a request stops scanning, in bytes.
+    /// Size of the messages and filters after which a request stops scanning, in bytes.
     pub bytes_per_request_max: u64,
 }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::sql::admit::ConversationKey;
 use crate::sql::damage::shown_conversation;
-use crate::sql::entity::{self, ANNOTATION, CONVERSATION, MESSAGE, MESSAGE_BLOCK, MOVING};
+use crate::sql::entity::{self, ANNOTATION, CONVERSATION, MESSAGE, MESSAGE_BLOCK, MOVING, SEARCH_FILTER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::integrity::{authenticate_row, shown_key};
@@ -177,7 +177,8 @@ impl Scan<'_> {
             table.name,
             shown_key(table, row)
         ));
-        let is_harmless = table.code == ANNOTATION.code && reason != Unsealable::Key.reason();
+        let is_harmless =
+            [ANNOTATION.code, SEARCH_FILTER.code].contains(&table.code) && reason != Unsealable::Key.reason();
         if !is_harmless && !self.options.all {
             self.findings.remaining_rows += 1;
             return Ok(());

@@ -410,4 +410,14 @@ entities! {
         columns: { bytes: i64, files: i64, other_pending: i64, sealed: Sealed },
         code: 154, layout: ByKey, invalidates: Nothing,
     }
+
+    /// The distinct words in the messages among the 256 entries from `first_seq` on, compressed and then
+    /// encrypted. When one of those changes, the row loses its words, and `stale` is 1 until it is rebuilt.
+    SearchFilter, search_filter, SEARCH_FILTER = "tim_search_filter" {
+        key: { slot: RowSlot, conversation: KeyedId, first_seq: i64 },
+        columns: { stale: Flag, sealed: Sealed },
+        code: 185, layout: AsWritten, invalidates: Nothing,
+        // Without the slot, like the indexes of `MESSAGE`.
+        unique: "tim_search_filter_stale"(conversation, stale, first_seq) over Where("stale = 1"),
+    }
 }

@@ -9,6 +9,7 @@
 
 mod block;
 mod change;
+pub(crate) mod filter;
 mod format;
 mod list;
 mod lookup;

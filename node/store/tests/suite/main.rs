@@ -69,6 +69,7 @@ mod retention;
 mod rewind;
 mod room;
 mod rotation;
+mod search_filters;
 mod secrets;
 mod skip;
 mod snapshot;

@@ -86,7 +86,7 @@ pub(crate) async fn revoke(database: &Database, pair: &Pair, mid: u64) {
     stored(&append_one(database, pair.batch(version, vec![revocation])).await);
 }
 
-async fn erase_account(database: &Database, conversation: ConversationId, account: &AccountId) {
+pub(crate) async fn erase_account(database: &Database, conversation: ConversationId, account: &AccountId) {
     let deletion = Deletion {
         account: account.clone(),
         begun_ms: 1,
@@ -103,7 +103,7 @@ async fn erase_account(database: &Database, conversation: ConversationId, accoun
     }
 }
 
-async fn keep_newest(database: &Database, count: u64) -> u64 {
+pub(crate) async fn keep_newest(database: &Database, count: u64) -> u64 {
     let keep = Keep {
         entries_max: Some(count),
         ..Keep::default()

@@ -178,7 +178,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 50] = [
+const TABLES: [&str; 51] = [
     "binding",
     "bootstrap",
     "fence",
@@ -229,6 +229,7 @@ const TABLES: [&str; 50] = [
     "expiring_record",
     "storage_budget",
     "file_usage",
+    "search_filter",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

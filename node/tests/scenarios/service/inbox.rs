@@ -55,7 +55,7 @@ pub(super) fn request(op: &str, chat: Option<&Chat>, mid: Option<i64>) -> TimReq
     }
 }
 
-fn search(text: &str, token: Option<String>) -> TimRequest {
+pub(super) fn search(text: &str, token: Option<String>) -> TimRequest {
     TimRequest {
         text: Some(text.to_owned()),
         token,

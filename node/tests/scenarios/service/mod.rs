@@ -11,6 +11,7 @@ mod mentions;
 mod messenger;
 mod reads;
 mod references;
+mod search_filters;
 mod tenant_settings;
 
 use crate::support::TestCluster;

@@ -36,19 +36,27 @@ impl Needle {
         &self.words
     }
 
-    /// Returns a text as it is compared. A change needs a new version of `tim-app`'s store.
+    /// Returns a text as it is compared. A change needs a new version of `tim-app`'s store, and outdates the
+    /// nodes' stored search filters.
     #[doc(hidden)]
     #[must_use]
     pub fn fold(text: &str) -> String {
         fold(text)
     }
 
+    /// Returns the texts of a message that are searched. For the nodes' filters; not a stable interface.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn texts(message: &TimMessage) -> [&str; 2] {
+        let name = message.extend.as_ref().and_then(|keys| keys.get(ATTACHMENT_NAME));
+        [message.data_string.as_ref(), name].map(|text| text.map_or("", String::as_str))
+    }
+
     /// Returns whether each word is part of the message's text or of its file's name, whatever its case,
     /// accents and width. A search without words, such as one for a space, matches literally.
     #[must_use]
     pub fn is_in(&self, message: &TimMessage) -> bool {
-        let name = message.extend.as_ref().and_then(|keys| keys.get(ATTACHMENT_NAME));
-        let texts = [message.data_string.as_ref(), name].map(|text| text.map_or("", String::as_str));
+        let texts = Self::texts(message);
         if self.words.is_empty() {
             return texts.iter().any(|text| text.contains(self.given.as_str()));
         }

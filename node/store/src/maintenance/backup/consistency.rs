@@ -6,18 +6,19 @@
 use std::fmt;
 
 use tim_catalogue::{Report, storage};
-use tim_core::id::Slot;
+use tim_core::id::{Seq, Slot};
 
 use super::restore::{ALL_SLOTS, Change, Writer, report};
 use super::view::View;
 use crate::sql::damage::shown_conversation;
-use crate::sql::entity::{self, CONVERSATION, MESSAGE};
+use crate::sql::entity::{self, CONVERSATION, MESSAGE, SEARCH_FILTER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log::filter;
 use crate::sql::model::cells;
 use crate::sql::rows::{Behind, SlotRange, condition};
-use crate::sql::schema::LANE;
+use crate::sql::schema::{LANE, Table};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::head::rebuilt_row;
@@ -121,7 +122,34 @@ impl Writer<'_> {
                 "damaged conversations in database {name}: {count}; rebuilt heads: {rebuilt}"
             );
         }
-        Ok(())
+        self.delete_orphaned_filters(database).await
+    }
+
+    /// Skipped damage may leave nothing else of a conversation. New messages would then reuse the positions
+    /// that its search filters cover.
+    #[tim_macros::boxed]
+    async fn delete_orphaned_filters(&self, database: &Database) -> Result<(), Report> {
+        let mut last = None;
+        loop {
+            let behind = &Behind::key::<entity::Conversation>(last);
+            let page = database.transact(Access::Read, async |transaction| {
+                check_owners(transaction, &SEARCH_FILTER, ALL_SLOTS, behind).await
+            });
+            let page = page.await.map_err(report)?;
+            let orphans = Vec::from_iter(
+                page.iter()
+                    .filter_map(|(key, problem)| problem.as_ref().map(|_| *key)),
+            );
+            for keys in orphans.chunks(REBUILT_AT_ONCE) {
+                self.change(database, Change::RebuildHeads(keys))
+                    .await
+                    .map_err(report)?;
+            }
+            last = page.last().map(|(key, _)| *key);
+            if last.is_none() {
+                return Ok(());
+            }
+        }
     }
 }
 
@@ -129,6 +157,8 @@ impl Writer<'_> {
 pub(super) async fn rebuild_heads(transaction: &Transaction, keys: &[Key]) -> Result<(), StoreError> {
     let mut rows = Vec::new();
     for &key in keys {
+        // The new head may be below the positions that they cover.
+        filter::delete_through(transaction, key, Seq(u64::MAX)).await?;
         let stored = transaction.find::<entity::Conversation>(key).await?;
         match rebuilt_row(transaction, key, stored.as_ref()).await {
             Ok(row) => rows.extend(row),
@@ -156,7 +186,7 @@ async fn check_page(
         return Ok(CheckedPage::default());
     };
     let checked = if position.is_in_entries {
-        check_entries(transaction, range, &position.behind).await?
+        check_owners(transaction, &MESSAGE, range, &position.behind).await?
     } else {
         check_rows(transaction, range, &position.behind).await?
     };
@@ -216,22 +246,24 @@ fn problem_of(head: i64, trimmed: i64, entries: Option<(i64, i64)>) -> Option<Pr
     }
 }
 
-/// Looks up the conversation rows of the next entries. The following page skips the rest of the last
+/// Looks up the conversation rows of a table's next rows. The following page skips the rest of the last
 /// conversation, so a long one costs at most one page.
-async fn check_entries(
+async fn check_owners(
     transaction: &Transaction,
+    table: &'static Table,
     range: SlotRange,
     behind: &Behind,
 ) -> Result<Vec<(Key, Option<Problem>)>, StoreError> {
-    // An entry's key begins with that of its conversation.
+    // The table's key begins with that of a conversation.
+    let name = table.name;
     let (condition, values) = condition(transaction.engine(), &CONVERSATION, range, behind);
     let text = format!(
         "SELECT p.slot, p.conversation, (SELECT o.head FROM tim_conversation o WHERE {SAME_KEY}) \
-         FROM (SELECT DISTINCT slot, conversation FROM (SELECT slot, conversation FROM tim_message \
+         FROM (SELECT DISTINCT slot, conversation FROM (SELECT slot, conversation FROM {name} \
          WHERE {condition} ORDER BY slot, conversation LIMIT {PAGE_ENTRIES}) m) p \
          ORDER BY p.slot, p.conversation"
     );
-    let rows: Vec<(Key, Option<i64>)> = transaction.query(MESSAGE.select(), &text, values).await?;
+    let rows: Vec<(Key, Option<i64>)> = transaction.query(table.select(), &text, values).await?;
     let check = |(key, head): (Key, Option<i64>)| (key, head.is_none().then_some(Problem::RowMissing));
     Ok(rows.into_iter().map(check).collect())
 }

@@ -12,7 +12,7 @@ use super::indexes::{await_index_builds, build_deferred_indexes};
 use super::progress::{Checksum, Subject, identity, restore_progress};
 use super::restore::{ALL_SLOTS, Change, Writer, report};
 use crate::sql::dsn::Engine;
-use crate::sql::entity::MOVING;
+use crate::sql::entity::{MOVING, SEARCH_FILTER};
 use crate::sql::fence::Access;
 use crate::sql::scan::{Position, Scan};
 use crate::sql::store::Database;
@@ -87,7 +87,10 @@ impl Writer<'_> {
         });
         let keys = keys.await.map_err(report)?;
         let emptied = MOVING.into_iter().find(|table| {
-            keys.of(table).is_empty() && written.get(&table.code).is_some_and(|sum| sum.rows > 0)
+            // The repair of conversations may delete every search filter. A job builds them again.
+            table.code != SEARCH_FILTER.code
+                && keys.of(table).is_empty()
+                && written.get(&table.code).is_some_and(|sum| sum.rows > 0)
         });
         let change = if let Some(table) = emptied {
             self.change(database, Change::Abandon).await.map_err(report)?;

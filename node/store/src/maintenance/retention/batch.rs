@@ -11,13 +11,13 @@ use super::sql::{Bound, Header, delete_exactly, headers, listed_headers, ranges,
 use crate::operations::signed_content;
 use crate::sql::admit::BY_CONVERSATION;
 use crate::sql::column::{KeyedId, RowSlot};
-use crate::sql::entity::{self, ANNOTATION, EVENT, MEMBER, MESSAGE, SEGMENT_ACCOUNT};
+use crate::sql::entity::{self, ANNOTATION, EVENT, MEMBER, MESSAGE, SEARCH_FILTER, SEGMENT_ACCOUNT};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::log::{self, BLOCK_ENTRIES, Piece};
 use crate::sql::param::params;
 use crate::sql::queries::Query;
-use crate::sql::schema::LANE;
+use crate::sql::schema::{LANE, Table};
 use crate::sql::statement::{Cell, KeyRows, join, key_rows};
 use crate::sql::transaction::Transaction;
 use crate::tables::segment::SEGMENT;
@@ -150,8 +150,9 @@ pub(super) async fn trim(
     Ok((left, removed))
 }
 
-/// Records the last deleted position of each conversation, and deletes the annotations up to it.
-async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> Result<(), StoreError> {
+/// Records the last deleted position of each conversation, and deletes the annotations and the search filters
+/// up to it.
+async fn raise_floors(transaction: &mut Transaction, floors: Vec<Bound>) -> Result<(), StoreError> {
     let row = |((slot, conversation), up_to): &Bound| entity::Trimmed {
         slot: RowSlot(*slot),
         conversation: KeyedId(*conversation),
@@ -161,9 +162,20 @@ async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> 
     };
     let rows = floors.iter().map(row).collect();
     transaction.upsert(rows).await?;
+    delete_up_to(transaction, &ANNOTATION, "seq", floors.clone()).await?;
+    delete_up_to(transaction, &SEARCH_FILTER, "first_seq", floors).await
+}
+
+/// Deletes each conversation's rows up to a position, which is the last `column` of the table's key.
+async fn delete_up_to(
+    transaction: &Transaction,
+    table: &'static Table,
+    column: &str,
+    mut floors: Vec<Bound>,
+) -> Result<(), StoreError> {
+    let range = format!("{column} <= ? ORDER BY {column}");
     while !floors.is_empty() {
-        let found: Vec<Vec<i64>> =
-            ranges(transaction, &ANNOTATION, "seq", "seq <= ? ORDER BY seq", &floors).await?;
+        let found: Vec<Vec<i64>> = ranges(transaction, table, column, &range, &floors).await?;
         let mut keys = Vec::new();
         let (_, limit) = shape(floors.len());
         for (floor, positions) in std::mem::take(&mut floors).into_iter().zip(found) {
@@ -177,7 +189,7 @@ async fn raise_floors(transaction: &mut Transaction, mut floors: Vec<Bound>) -> 
                 ]);
             }
         }
-        delete_exactly(transaction, &ANNOTATION, keys).await?;
+        delete_exactly(transaction, table, keys).await?;
     }
     Ok(())
 }

@@ -123,7 +123,9 @@ async fn erase_entry(
     if tombstones.is_empty() {
         return Ok(false);
     }
-    log::replace(transaction, tombstones).await.map(|()| true)
+    log::replace(transaction, tombstones).await?;
+    let filters = Vec::from_iter(log::filter::key_of(key, seq, state.head));
+    log::filter::outdate(transaction, filters).await.map(|()| true)
 }
 
 /// Erases an account's reaction to a message. Returns whether it had one.

@@ -11,6 +11,7 @@ use super::load::{Target, targets_at};
 use super::write::replacement;
 use crate::sql::entity;
 use crate::sql::error::StoreError;
+use crate::sql::log::filter::{self, FilterKey};
 use crate::sql::log::{self, Replacement};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -38,6 +39,8 @@ pub(super) struct AnnotationWrites {
     /// The messages with the content of their latest edit.
     edited: Vec<Replacement>,
     large_edits: Vec<LargeEdit>,
+    /// The search filters that cover the edited messages.
+    filters: Vec<FilterKey>,
     /// The stored edits and reactions to erase by conversation index and `seq`, with the conversation's new
     /// version.
     erased_edits: BTreeMap<(usize, Seq), Version>,
@@ -73,6 +76,10 @@ impl AnnotationWrites {
             let edit = annotations
                 .as_ref()
                 .and_then(|annotations| edits.get(&annotations.latest_edit()?));
+            if edit.is_some() {
+                self.filters
+                    .extend(filter::key_of((one.slot, one.conversation), seq, state.head));
+            }
             // A ciphertext is bound to its own entry.
             if let (Some(target), Some(edit), 0) = (target, edit, state.key_epoch) {
                 self.add_edit(database, (index, one), target, edit, state.version)?;
@@ -159,6 +166,7 @@ pub(super) async fn write_annotated(
     for large in writes.large_edits {
         merge_large_edit(transaction, &prepared[large.index], &large).await?;
     }
+    filter::outdate(transaction, writes.filters).await?;
     transaction.insert_absent(writes.segments).await?;
     annotation::write(transaction, writes.rows).await
 }

@@ -13,6 +13,7 @@ use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::error::StoreError;
 use crate::sql::index_row::{self, IndexRow, ROOM_ERASURE_LEVEL};
 use crate::sql::invalidations::CONVERSATION_KINDS;
+use crate::sql::log::filter::{self, FilterKey};
 use crate::sql::log::{self, Replacement};
 use crate::sql::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::state_cache::Cached;
@@ -32,6 +33,8 @@ pub(super) struct Writes {
     entries: Vec<entity::Message>,
     mentions: Vec<entity::SegmentAccount>,
     tombstones: Vec<Replacement>,
+    /// The search filters that may have the words of the erased entries.
+    filters: Vec<FilterKey>,
     rooms: Vec<entity::Room>,
     indexed: Vec<IndexRow>,
     members: Vec<entity::RoomMember>,
@@ -236,6 +239,8 @@ impl Writes {
             let Some(target) = targets.iter().find(|target| target.known.seq == *erased) else {
                 continue;
             };
+            self.filters
+                .extend(filter::key_of((one.slot, one.conversation), *erased, state.head));
             self.tombstones.push(replacement(
                 database,
                 one,
@@ -318,6 +323,7 @@ pub(super) async fn write_appended(transaction: &mut Transaction, writes: Writes
     push::write_notices(transaction, writes.notices).await?;
     if !writes.tombstones.is_empty() {
         log::replace(transaction, writes.tombstones).await?;
+        filter::outdate(transaction, writes.filters).await?;
     }
     write_events(transaction, writes.replication).await
 }

@@ -149,6 +149,8 @@ async fn erase_page(
     }
     if !tombstones.is_empty() {
         replace_entries(transaction, tombstones).await?;
+        let filters = Vec::from_iter(log::filter::key_of(key, until, state.head));
+        log::filter::outdate(transaction, filters).await?;
     }
     for pseudonym in mentioned {
         let condition = "slot = ? AND conversation = ? AND pseudonym = ? AND last_seq <= ?";

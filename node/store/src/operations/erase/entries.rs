@@ -9,7 +9,7 @@ use crate::sql::entity;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
-use crate::sql::log::{self, Replacement, Rewritable};
+use crate::sql::log::{self, Replacement, Rewritable, filter};
 use crate::sql::param::params;
 use crate::sql::schema::ROOM_RELATIONS;
 use crate::sql::store::Database;
@@ -187,6 +187,11 @@ async fn entries_in(
     }
     if !changed.is_empty() {
         replace_entries(transaction, changed).await?;
+        filter::outdate(
+            transaction,
+            Vec::from_iter(filter::key_of(key, until, state.head)),
+        )
+        .await?;
     }
     erase_reactions(transaction, key, &orphans, state.version, &mut damage).await?;
     if state.replica.is_some() {

@@ -9,7 +9,7 @@ use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{
     self, ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, CONVERSATION,
     KEY_EPOCH, LOGGED_RECORD, MEMBER, MEMBER_STATE, OWED, PUSH, REMOTE_USAGE, REPLICA, REPORT, ROOM,
-    ROOM_MEMBER, SEGMENT_ACCOUNT, SEGMENT_PROGRESS, TRIMMED,
+    ROOM_MEMBER, SEARCH_FILTER, SEGMENT_ACCOUNT, SEGMENT_PROGRESS, TRIMMED,
 };
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
@@ -237,6 +237,7 @@ async fn remove_conversation_in(
         &MEMBER_STATE,
         &MEMBER,
         &TRIMMED,
+        &SEARCH_FILTER,
         &SEGMENT_ACCOUNT,
         &SEGMENT_PROGRESS,
         &KEY_EPOCH,

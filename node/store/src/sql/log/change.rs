@@ -97,7 +97,8 @@ impl Replacement {
     }
 }
 
-/// Each row or block is rewritten whole, so that a repartition records the change.
+/// Each row or block is rewritten whole, so that a repartition records the change. A caller that changes the
+/// text of a message also [outdates](super::filter::outdate) its search filter.
 #[tim_macros::boxed]
 pub(crate) async fn replace(
     transaction: &mut Transaction,

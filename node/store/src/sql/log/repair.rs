@@ -8,7 +8,7 @@ use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Mid, Seq};
 
 use super::block::{fingerprints_place, open_row};
-use super::{BLOCK_ENTRIES, Block, Form, Replacement, Rewritable, repack, replace};
+use super::{BLOCK_ENTRIES, Block, Form, Replacement, Rewritable, filter, repack, replace};
 use crate::sql::admit::ConversationKey;
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, EVENT};
@@ -216,6 +216,7 @@ impl Repair {
                 version: signed(last),
             };
             transaction.upsert(vec![trimmed]).await?;
+            filter::delete_through(transaction, self.key, Seq(last)).await?;
         }
         Ok(Repaired::until(last, last - gap.after))
     }
@@ -241,7 +242,8 @@ impl Repair {
         for entry in &tombstones {
             entries.push(transaction.database.block_entry(entry)?);
         }
-        repack::write(transaction, self.key, Block { first_seq, entries }, self.version).await
+        repack::write(transaction, self.key, Block { first_seq, entries }, self.version).await?;
+        self.outdate_filters(transaction, vec![Seq(first_seq)]).await
     }
 
     async fn write_rows(
@@ -261,7 +263,18 @@ impl Repair {
                 *version,
             )?);
         }
-        replace(transaction, replacements).await
+        replace(transaction, replacements).await?;
+        let positions = rows.iter().map(|(entry, _)| entry.seq).collect();
+        self.outdate_filters(transaction, positions).await
+    }
+
+    /// A filter may still have the words of a lost entry.
+    async fn outdate_filters(self, transaction: &mut Transaction, lost: Vec<Seq>) -> Result<(), StoreError> {
+        // `head` can be the end of a page, so any segment may be complete.
+        let keys = lost
+            .into_iter()
+            .filter_map(|seq| filter::key_of(self.key, seq, Seq(u64::MAX)));
+        filter::outdate(transaction, keys.collect()).await
     }
 
     /// Returns tombstones that name no account. That of a replicated event keeps its ID and its `mid`.

@@ -7,7 +7,7 @@ use tim_core::id::Seq;
 use tim_core::placement;
 use tim_store::{
     Database, DeletedId, Deletion, Detached, Keep, Removal, Retention, account, attachment, deletion, erase,
-    message, retention, segment,
+    message, retention, search_filter, segment,
 };
 
 /// Runs one page of retention that deletes entries, and the query of a device whose cursor is behind them.
@@ -59,6 +59,7 @@ pub(crate) async fn an_account(database: &Database, pair: &Pair, room: &Room) {
         .unwrap();
     crate::jobs::erase(database, room.conversation, "member-1", SentMessages::Erased).await;
     segment::unindexed_logs(database, None).await.unwrap();
+    search_filter::unfiltered_logs(database, None).await.unwrap();
     erase::remove_cursors(
         database,
         &[(pair.id, EPOCH)],

@@ -58,6 +58,7 @@ table! {
     RoomErasure => room_erasure,
     #[ignore = "slow"] Packing => packing,
     #[ignore = "slow"] SegmentIndex => segment_index,
+    #[ignore = "slow"] SearchFilters => search_filters,
     #[ignore = "slow"] MentionIndex => mention_index,
     #[ignore = "slow"] FileCollection => file_collection,
     #[ignore = "slow"] MailboxExpiry => mailbox_expiry,
@@ -174,6 +175,20 @@ async fn segment_index(kind: Kind) -> Case {
             "tim_conversation WHERE slot NOT IN (SELECT slot FROM tim_segment_progress)",
         ),
         fault: Fault::Refused("INSERT ON tim_segment_progress"),
+    }
+}
+
+async fn search_filters(kind: Kind) -> Case {
+    let world = World::alone(kind, "").await;
+    world.chats().await;
+    world.execute("UPDATE tim_conversation SET head = 300").await;
+    world.pad("tim_conversation", 2_000, &["head"]).await;
+    Case {
+        world,
+        rows_max: 256,
+        resumes: Resumes::AtPosition,
+        items: Items::Unfinished("tim_conversation WHERE slot NOT IN (SELECT slot FROM tim_search_filter)"),
+        fault: Fault::Refused("INSERT ON tim_search_filter"),
     }
 }
 
