@@ -42,11 +42,8 @@ class AgedSite(Deployment):
         self.start_nodes()
 
     def restart(self, config: Figures) -> None:
-        self.stop_nodes()
-        self.nodes.clear()
         self.server.probed.clear()
-        self.shape = replace(self.shape, config=config)
-        self.start_nodes()
+        super().restart(config)
 
     @contextmanager
     def postgres(self, name: str) -> Iterator[Postgres]:

@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 from typing import TypeVar
@@ -191,6 +191,12 @@ class Deployment:
     def stop_nodes(self) -> None:
         if any((self.directory / ".tim" / name).exists() for name in self.shape.clusters):
             self.tim("down --all")
+
+    def restart(self, config: Figures) -> None:
+        self.stop_nodes()
+        self.nodes.clear()
+        self.shape = replace(self.shape, config=config)
+        self.start_nodes()
 
     def scale(self, replicas: int) -> None:
         self.tim(f"scale {NAME} --replicas {replicas} --wait --timeout 5m")
