@@ -87,7 +87,16 @@ fn too_many() -> Problem {
 
 /// Reads a request body, up to `admin.body_bytes_max`.
 pub(super) async fn body(body: Body, state: &AdminState) -> Result<Bytes, Problem> {
-    let most = state.access.config().body_bytes_max as usize;
+    body_with_allowance(body, state, 0).await
+}
+
+/// [`body`], which may be longer by `allowance` bytes.
+pub(super) async fn body_with_allowance(
+    body: Body,
+    state: &AdminState,
+    allowance: usize,
+) -> Result<Bytes, Problem> {
+    let most = state.access.config().body_bytes_max as usize + allowance;
     read_body(body, most).await.ok_or_else(|| {
         let observed = format!("the body exceeds {most} bytes or is truncated");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)

@@ -1,7 +1,7 @@
 //! An account's conversation list, its search, its read positions and its preferences.
 
 use super::OrProblem;
-use super::body::{Body, Integer, Params, Path};
+use super::body::{Body, BodyWithToken, Integer, Params, Path};
 use super::history::{Message, shown};
 use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{AccountRef, Actor, Admin, Caller, Concerned, Operate, Read, RoomRef};
@@ -21,16 +21,21 @@ const NANOS_PER_MILLI: i64 = 1_000_000;
 
 /// Which part of a conversation list to return.
 #[derive(Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct ConversationQuery {
     /// The `token` of the previous response, for the next page or for the changes since. Omit for the first
     /// page.
     token: Option<String>,
     /// Page size, 1 to 100. Default: 50.
     limit: Option<u32>,
+    /// Whether the response may have `tokenHandle` and `tokenSuffix`. Without them, each request and response
+    /// has the whole token, of 14 bytes per conversation. Default: false.
+    short_token: Option<bool>,
 }
 
 /// A page of a conversation list.
 #[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Conversations {
     /// The new and changed conversations: pinned first, then by latest activity.
     conversations: Vec<Conversation>,
@@ -38,8 +43,15 @@ pub(super) struct Conversations {
     removed: Vec<String>,
     /// Whether another page follows. A page can be short or empty before the last.
     more: bool,
-    /// Pass as `token` in the next request.
+    /// Pass as `token` in the next request. It is empty if the response has `tokenSuffix`.
     token: String,
+    /// With `shortToken`: append it to the whole token that you have, which gives the new one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token_suffix: Option<String>,
+    /// With `shortToken`: pass it as the next `token` in place of the whole one. Only this node knows it, so
+    /// if that request fails with status 400, repeat it with the whole token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token_handle: Option<String>,
 }
 
 /// A direct conversation or a room, from one account's point of view.
@@ -252,7 +264,7 @@ pub(super) async fn list(
         caller,
         principal: actor,
     }: Actor,
-    Body(query): Body<ConversationQuery>,
+    BodyWithToken(query): BodyWithToken<ConversationQuery>,
 ) -> Result<Json<Conversations>, Problem> {
     let limit = page_size(query.limit, 50, lists::PAGE_MAX)?;
     let service = Arc::clone(&caller.service);
@@ -264,7 +276,7 @@ pub(super) async fn list(
             bytes_max: usize::MAX,
             with_hidden: false,
             allows_partial: false,
-            wants_short_token: false,
+            wants_short_token: query.short_token == Some(true),
         };
         Ok(service.lists.conversations(&actor, query).await?)
     };
@@ -280,6 +292,8 @@ pub(super) async fn list(
         removed: page.removed.unwrap_or_default(),
         more: page.more.unwrap_or_default(),
         token: page.token.unwrap_or_default(),
+        token_suffix: page.token_suffix,
+        token_handle: page.token_handle,
     }))
 }
 
@@ -292,7 +306,7 @@ pub(super) async fn list(
 pub(super) async fn search(
     caller: Caller<Admin>,
     Path(account): Path<AccountRef>,
-    Body(query): Body<SearchQuery>,
+    BodyWithToken(query): BodyWithToken<SearchQuery>,
 ) -> Result<Json<SearchResults>, Problem> {
     let account = caller.account("account", &account).await?;
     let actor = Principal::administered(account, None);
