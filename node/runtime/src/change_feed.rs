@@ -5,7 +5,8 @@ use crate::expiring::ExpiringCache;
 use parking_lot::RwLock;
 use std::hash::Hash;
 use std::time::Duration;
-use tim_core::journal::{CacheVersion, Index, Kind};
+use tim_core::id::{AccountId, ConversationId};
+use tim_core::journal::{CacheVersion, Index, Kind, member_key};
 use tim_core::placement;
 
 /// A cached value is evicted this long after it was stored.
@@ -35,6 +36,15 @@ impl Changes<'_> {
     /// `since`.
     pub fn has_same_membership(&self, id: &[u8], since: CacheVersion) -> bool {
         self.has_changed(Kind::Membership, placement::hash(id), since) == Some(false)
+    }
+
+    /// Returns whether the [`Kind::Activity`] rows of a conversation, as one account sees them, are as they
+    /// were at `since`.
+    pub fn has_same_activity(&self, id: &ConversationId, account: &AccountId, since: CacheVersion) -> bool {
+        let conversation = placement::hash(&id.0);
+        let is_unchanged = |key| self.has_changed(Kind::Activity, key, since) == Some(false);
+        is_unchanged(conversation)
+            && is_unchanged(member_key(conversation, placement::hash(account.as_bytes())))
     }
 }
 

@@ -9,6 +9,7 @@ pub mod capacity;
 pub mod change_feed;
 pub mod clock;
 pub mod coalescing;
+pub mod conversation_cache;
 pub mod databases;
 pub mod datacenters;
 pub mod engine;

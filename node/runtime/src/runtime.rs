@@ -3,6 +3,7 @@
 mod changes;
 mod fan_out;
 mod ids;
+mod long_lists;
 mod lookups;
 mod relay;
 mod room_relays;

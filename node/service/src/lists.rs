@@ -4,6 +4,7 @@ mod page;
 mod sync;
 mod sync_points;
 mod tokens;
+mod unread;
 mod view;
 
 use crate::access::AccessControl;
@@ -18,14 +19,18 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use sync_points::SyncPoints;
 use tim_catalogue::Report;
-use tim_core::id::{AccountId, RoomId};
+use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::inbox::{Contact, Item, Key, MAX_CONVERSATIONS, Relationship, Summary};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::conversation_cache::{ConversationCache, LONG_LIST_MIN};
 use tim_node_runtime::databases::{Previews, Urgency};
 use tim_store::{InboxDetails, InboxKey, InboxQuery, Listed, ListedConversation};
 use tim_wire::TimMessage;
 use tokens::Handles;
+use unread::Unread;
+
+pub use unread::UnreadTotal;
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
@@ -34,6 +39,8 @@ pub const PAGE_MAX: u32 = 100;
 const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
 /// Maximum reads of edits per read of details.
 const EDIT_READS_MAX: usize = 4;
+/// For each of two caches of long lists, which then holds 200,000 conversations.
+const CACHE_BYTES_MAX: u64 = 16 << 20;
 const PREVIEWS: Previews = Previews {
     reduce: view::preview,
     is_mention,
@@ -103,6 +110,9 @@ pub struct Lists {
     access: Arc<AccessControl>,
     sync_points: SyncPoints,
     handles: Handles,
+    unread: ConversationCache<Unread>,
+    /// Whether the mention index has a row for the account.
+    mentions: ConversationCache<bool>,
 }
 
 impl Lists {
@@ -113,6 +123,8 @@ impl Lists {
             access: Arc::clone(access),
             sync_points: SyncPoints::default(),
             handles: Handles::default(),
+            unread: ConversationCache::new(CACHE_BYTES_MAX),
+            mentions: ConversationCache::new(CACHE_BYTES_MAX),
         }
     }
 
@@ -171,15 +183,9 @@ impl Lists {
         account: &AccountId,
         with_encrypted: bool,
     ) -> Result<Vec<(Chat, (Key, i64))>, Error> {
-        let list = self
-            .runtime
-            .databases
-            .inbox_list(Changes::default(), account)
-            .await?;
+        let (list, changes) = self.runtime.current_list(account).await?;
         let all = list.conversations();
-        let external = self.external(account).await?;
-        let (active, _) = self.active(account, &all, false).await?;
-        let mut candidates = self.candidates(account, &active, &external, Urgency::Now).await?;
+        let mut candidates = self.candidates(changes, account, &all, Urgency::Now).await?;
         candidates.retain(|Candidate { summary, .. }| {
             let is_invited =
                 matches!(summary.relationship, Relationship::Room(standing) if standing.is_invited());
@@ -198,6 +204,36 @@ impl Lists {
             .take(MAX_CONVERSATIONS)
             .map(searchable)
             .collect())
+    }
+
+    /// Returns whether each of some conversations in the account's list has ever mentioned it.
+    #[crate::boxed]
+    pub(crate) async fn have_mentions(
+        &self,
+        account: &AccountId,
+        conversations: &[ConversationId],
+    ) -> Result<Vec<bool>, Report> {
+        let databases = &self.runtime.databases;
+        if conversations.len() < LONG_LIST_MIN {
+            return databases.have_mentions(conversations, account).await;
+        }
+        let changes = self.runtime.list_changes(account).await;
+        let known = self.mentions.open(changes, account, (), conversations.len());
+        let mut found = vec![false; conversations.len()];
+        let mut indexes = Vec::new();
+        for (index, conversation) in conversations.iter().enumerate() {
+            match known.get(conversation) {
+                Some(has_mention) => found[index] = has_mention,
+                None => indexes.push(index),
+            }
+        }
+        let unknown = Vec::from_iter(indexes.iter().map(|index| conversations[*index]));
+        let read = databases.have_mentions(&unknown, account).await?;
+        for (index, has_mention) in indexes.into_iter().zip(read) {
+            known.insert(conversations[index], has_mention);
+            found[index] = has_mention;
+        }
+        Ok(found)
     }
 
     #[crate::boxed]
@@ -234,20 +270,23 @@ impl Lists {
         Ok((active, unknown))
     }
 
+    /// Returns the candidates among all of an account's conversations.
     async fn candidates<'a>(
         &self,
+        changes: Changes<'_>,
         account: &AccountId,
-        conversations: &[&'a Conversation],
-        external: &External,
+        all: &'a [Conversation],
         urgency: Urgency,
-    ) -> Result<Vec<Candidate<'a>>, Report> {
-        let keys: Vec<InboxKey> = conversations.iter().map(|(key, _)| *key).collect();
-        let summaries = self
-            .runtime
-            .databases
-            .inbox_summaries(account, &keys, urgency)
+    ) -> Result<Vec<Candidate<'a>>, Error> {
+        let databases = &self.runtime.databases;
+        let external = self.external(account).await?;
+        let (active, _) = self.active(account, all, false).await?;
+        let keys: Vec<InboxKey> = active.iter().map(|(key, _)| *key).collect();
+        let known = databases.known_summaries(changes, account, all.len());
+        let summaries = databases
+            .current_summaries(&known, account, &keys, urgency)
             .await?;
-        Ok(self.with_summaries(account, conversations, summaries, external))
+        Ok(self.with_summaries(account, &active, summaries, &external))
     }
 
     fn with_summaries<'a>(

@@ -554,12 +554,12 @@ impl Live {
     }
 
     fn search(&self, edge: &Edge, mailbox: &Arc<Mailbox>, all: bool) {
-        let databases = &edge.runtime.databases;
-        let metrics = &edge.runtime.metrics;
-        metrics.session_searches.add(1, &[]);
+        let runtime = &edge.runtime;
+        let databases = &runtime.databases;
+        runtime.metrics.session_searches.add(1, &[]);
         let requester = self.requester(edge, mailbox);
         let account = self.account.clone();
-        databases.fetch_undelivered(requester, account, self.cursor_class, all, &self.core, metrics);
+        databases.fetch_undelivered(requester, account, self.cursor_class, all, &self.core, runtime);
     }
 
     fn requester(&self, edge: &Edge, mailbox: &Arc<Mailbox>) -> Requester {

@@ -3,7 +3,7 @@
 use super::cgroup::Cgroups;
 use std::sync::LazyLock;
 
-/// From this limit, the caches have their full sizes, which add up to about a quarter of it.
+/// From this limit, the caches have their full sizes, which add up to about 40% of it.
 const FULL_LIMIT_BYTES: u64 = 2 << 30;
 
 /// Returns the size of a cache that has `full_bytes` where memory is ample.

@@ -6,6 +6,8 @@ pub(super) use lists::{ListCache, ListLoad};
 
 use super::Databases;
 use super::shared_read::SharedRead;
+use crate::change_feed::Changes;
+use crate::conversation_cache::Known;
 use futures::future::try_join_all;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,6 +21,8 @@ use tim_store::{
 };
 use tim_wire::TimMessage;
 
+/// For the summaries of long lists, with 400,000 conversations in all.
+pub(super) const SUMMARY_CACHE_BYTES_MAX: u64 = 96 << 20;
 /// Conversations per statement.
 const CONVERSATIONS_PER_QUERY_MAX: usize = 2_500;
 /// Connections per database for a list that needs several statements. More would leave too few for commits.
@@ -93,6 +97,44 @@ impl Databases {
             }
         }
         Ok(None)
+    }
+
+    /// Returns the cached summaries of an account whose list has `count` conversations.
+    pub fn known_summaries<'a>(
+        &self,
+        changes: Changes<'a>,
+        account: &AccountId,
+        count: usize,
+    ) -> Known<'a, Option<Summary>> {
+        self.summaries.open(changes, account, (), count)
+    }
+
+    /// [`Self::inbox_summaries`], which reads only those that are not `known`.
+    #[crate::boxed]
+    pub async fn current_summaries(
+        &self,
+        known: &Known<'_, Option<Summary>>,
+        account: &AccountId,
+        keys: &[InboxKey],
+        urgency: Urgency,
+    ) -> Result<Vec<Option<Summary>>, Report> {
+        let mut summaries = Vec::with_capacity(keys.len());
+        let mut indexes = Vec::new();
+        let mut unknown = Vec::new();
+        for (index, key) in keys.iter().enumerate() {
+            let summary = known.get(&key.conversation);
+            if summary.is_none() {
+                indexes.push(index);
+                unknown.push(*key);
+            }
+            summaries.push(summary.flatten());
+        }
+        let read = self.inbox_summaries(account, &unknown, urgency).await?;
+        for (index, summary) in indexes.into_iter().zip(read) {
+            known.insert(keys[index].conversation, summary);
+            summaries[index] = summary;
+        }
+        Ok(summaries)
     }
 
     /// Returns a summary for each of an account's conversations. See [`tim_store::inbox::summaries`].

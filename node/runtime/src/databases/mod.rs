@@ -90,6 +90,7 @@ pub use waiting::Waiting;
 
 use crate::batcher::Batcher;
 use crate::coalescing::CoalescingQueue;
+use crate::conversation_cache::ConversationCache;
 use crate::health::HealthRegistry;
 use crate::health::requests;
 use crate::pacer::SharedPacer;
@@ -103,7 +104,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tim_catalogue::Report;
 use tim_core::change::Change;
-use tim_core::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq, Slot};
+use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq, Slot};
+use tim_core::inbox::Summary;
 use tim_core::journal::Index;
 use tim_core::map::PartitionMap;
 use tim_store::{Database, Store, StoreError};
@@ -168,6 +170,9 @@ pub struct Databases {
     /// Limits concurrent member lists of large rooms.
     long_lists: Semaphore,
     lists: inbox::ListCache,
+    summaries: ConversationCache<Option<Summary>>,
+    /// The conversations of long lists in which a device class has confirmed everything.
+    caught_up: ConversationCache<undelivered::Found, DeviceClass>,
     lost: ArcSwap<lost_accounts::Lost>,
     memberships: memberships::Caches,
     tenants: tenants::Tenants,
@@ -247,6 +252,8 @@ impl Databases {
             stats: StatsCache::default(),
             long_lists: Semaphore::new(rooms::LONG_LISTS_AT_ONCE),
             lists: inbox::ListCache::default(),
+            summaries: ConversationCache::new(inbox::SUMMARY_CACHE_BYTES_MAX),
+            caught_up: ConversationCache::new(undelivered::CAUGHT_UP_CACHE_BYTES_MAX),
             lost: ArcSwap::default(),
             memberships: memberships::Caches::default(),
             tenants: tenants::Tenants::new(false),

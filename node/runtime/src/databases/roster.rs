@@ -38,7 +38,17 @@ impl Databases {
     /// ones are omitted.
     #[crate::boxed]
     pub async fn acquaintances(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
-        let mut listed = self.listed(account).await?;
+        let listed = self.listed(account).await?;
+        self.acquaintances_among(account, listed).await
+    }
+
+    /// [`Self::acquaintances`] in a part of the account's list.
+    #[crate::boxed]
+    pub(crate) async fn acquaintances_among(
+        &self,
+        account: &AccountId,
+        mut listed: Vec<ListedConversation>,
+    ) -> Result<Vec<Acquaintance>, Report> {
         listed.retain(|listed| matches!(&listed.what, Listed::Direct(peer) if !self.is_lost(peer)));
         let listed = self.active_in_list(account, listed).await?;
         let (peers, conversations): (Vec<AccountId>, Vec<ConversationId>) = listed

@@ -3,11 +3,15 @@
 //!
 //! An unreachable database affects only its own conversations. The results of the others are posted, and the
 //! session retries.
+//!
+//! A login with a long list skips the conversations that its device class had confirmed to their end, and
+//! that have not changed since. No journal reports a moved cursor, but such a cursor has nowhere to move.
 
 use super::Databases;
 use super::inbox::ListLoad;
 use super::reads::notify;
-use crate::metrics::Metrics;
+use crate::Runtime;
+use crate::conversation_cache::{Known, LONG_LIST_MIN};
 use crate::session::Requester;
 use futures::future::join_all;
 use std::collections::{HashMap, HashSet};
@@ -40,6 +44,12 @@ const SEARCHES_AT_ONCE: usize = 64;
 /// Most rows of several accounts' lists in one statement. A single list is always read whole.
 const LIST_ROWS_MAX: usize = 16_384;
 
+/// For the positions in long lists, with 300,000 conversations in all.
+pub(super) const CAUGHT_UP_CACHE_BYTES_MAX: u64 = 96 << 20;
+/// The cause of a search that a client waits for. Only these use the caches, because the others look for what
+/// the journals cannot tell.
+const LOGIN: &str = "login";
+
 /// A session's queued search for undelivered messages.
 #[derive(Debug)]
 pub(super) struct UndeliveredJob {
@@ -56,7 +66,6 @@ pub(super) struct UndeliveredJob {
     list: Option<ListLoad>,
     /// Why its conversations are read.
     cause: &'static str,
-    metrics: Arc<Metrics>,
 }
 
 impl UndeliveredJob {
@@ -70,12 +79,10 @@ impl UndeliveredJob {
     /// may resume.
     fn take_list(&mut self, list: &mut AccountList) {
         if let Some(load) = self.list.take() {
-            load.finish(&list.conversations);
+            load.finish(list);
         }
         list.conversations
             .retain(|listed| self.covers(&listed.conversation));
-        self.metrics
-            .conversations_read(self.cause, list.conversations.len());
         for listed in &list.conversations {
             if matches!(listed.what, Listed::Room(_)) {
                 self.session.reading(listed.conversation);
@@ -90,16 +97,67 @@ impl UndeliveredJob {
     }
 }
 
+/// The state of a device class in one conversation.
+#[derive(Debug, Clone)]
+pub(super) struct Found {
+    position: Position,
+    /// In a room, the account's windows and the newest entry.
+    room: Option<(Windows, Seq)>,
+}
+
 /// The state of one session's search.
-struct Search {
+struct Search<'a> {
     job: UndeliveredJob,
     /// The device class has never logged in.
     is_new: bool,
     positions: Vec<Position>,
     complete: bool,
+    caught_up: Known<'a, Found>,
 }
 
-impl Search {
+impl Search<'_> {
+    /// Adds the cached positions, and returns the conversations that must be read. The session must follow
+    /// its rooms by now, so that it gets every delivery record that the cache has not seen.
+    fn add_cached(&mut self, list: &AccountList) -> Vec<ConversationId> {
+        let mut unknown = Vec::new();
+        for listed in &list.conversations {
+            // A new class needs its cursors.
+            let cached = self.caught_up.get(&listed.conversation);
+            let Some(found) = cached.filter(|_| !self.is_new) else {
+                unknown.push(listed.conversation);
+                continue;
+            };
+            if let Some((windows, head)) = &found.room {
+                self.job
+                    .session
+                    .found_in(listed.conversation, Some((windows, *head)));
+            }
+            self.add(&found);
+        }
+        unknown
+    }
+
+    fn add_read(&mut self, result: SearchResult) {
+        self.complete &= result.done;
+        let Some(found) = result.found else { return };
+        self.add(&found);
+        if result.done && found.position.cursor >= found.position.head {
+            self.caught_up.insert(found.position.conversation, found);
+        }
+    }
+
+    fn add(&mut self, Found { position, room }: &Found) {
+        // An empty conversation is omitted, except for a room's members, who would all read it at its first
+        // message.
+        if position.head == Seq(0) && !room.as_ref().is_some_and(|(windows, _)| windows.is_open()) {
+            return;
+        }
+        // A repair must also find what another session with the same cursor has confirmed.
+        if self.job.all || self.job.scope.is_some() || position.cursor < position.head {
+            self.positions.push(*position);
+        }
+    }
+
     fn report(self) {
         let Self {
             job,
@@ -121,7 +179,7 @@ impl Search {
 struct SearchResult {
     /// The index of the search.
     search: usize,
-    position: Option<Position>,
+    found: Option<Found>,
     /// The position was read, and the class has a cursor if it needs one.
     done: bool,
 }
@@ -136,14 +194,14 @@ impl Databases {
         class: DeviceClass,
         all: bool,
         state: &Session,
-        metrics: &Arc<Metrics>,
+        runtime: &Arc<Runtime>,
     ) {
         let (name, epoch) = self.place(account.as_bytes());
         let queues = self.queues(&name);
         let scope = state.search_scope();
         let (queue, gather, priority, cause) = match scope {
-            _ if all => (&queues.undelivered, GATHER, Priority::Login, "login"),
-            _ if state.is_logging_in() => (&queues.offline, GATHER_CHECKS, Priority::Login, "login"),
+            _ if all => (&queues.undelivered, GATHER, Priority::Login, LOGIN),
+            _ if state.is_logging_in() => (&queues.offline, GATHER_CHECKS, Priority::Login, LOGIN),
             Some(_) => (&queues.checks, GATHER_CHECKS, Priority::Repair, "repair"),
             None => (&queues.checks, GATHER_CHECKS, Priority::Repair, "check"),
         };
@@ -157,14 +215,14 @@ impl Databases {
             caught_up: state.caught_up().collect(),
             scope,
             cause,
-            metrics: Arc::clone(metrics),
         };
-        let databases = Arc::clone(self);
+        let runtime = Arc::clone(runtime);
         queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
-            let databases = Arc::clone(&databases);
+            let runtime = Arc::clone(&runtime);
             let name = name.clone();
             async move {
-                let batch = priority.scope(databases.undelivered(&name, priority, jobs));
+                let databases = &runtime.databases;
+                let batch = priority.scope(databases.undelivered(&runtime, &name, priority, jobs));
                 databases.registry.watch_batch("offlineMessages", batch).await;
             }
         });
@@ -172,8 +230,17 @@ impl Databases {
 
     /// Runs the searches in groups whose lists fit into one statement.
     #[crate::boxed]
-    async fn undelivered(&self, name: &DatabaseName, priority: Priority, mut jobs: Vec<UndeliveredJob>) {
+    async fn undelivered(
+        &self,
+        runtime: &Runtime,
+        name: &DatabaseName,
+        priority: Priority,
+        mut jobs: Vec<UndeliveredJob>,
+    ) {
         jobs.retain(|job| !job.session.mailbox.is_closed());
+        let has_long_list =
+            |job: &UndeliveredJob| job.cause == LOGIN && self.long_list(&job.account).is_some();
+        let (of_long_lists, mut jobs): (Vec<_>, Vec<_>) = jobs.into_iter().partition(has_long_list);
         let mut count = jobs.len();
         while !jobs.is_empty() {
             count = count.min(jobs.len());
@@ -190,7 +257,7 @@ impl Databases {
             match result {
                 Ok(Some(lists)) => {
                     let group = jobs.drain(..count).collect();
-                    self.search_lists(name, priority, group, lists).await;
+                    self.search_lists(runtime, name, priority, group, lists).await;
                 }
                 Ok(None) => count = count.div_ceil(4),
                 Err(_) => break,
@@ -199,11 +266,37 @@ impl Databases {
         for job in jobs {
             notify(&job.session.mailbox, Event::UndeliveredFailed);
         }
+        for mut job in of_long_lists {
+            let Ok((list, _)) = runtime.current_list(&job.account).await else {
+                notify(&job.session.mailbox, Event::UndeliveredFailed);
+                continue;
+            };
+            // The list is cached already, so the session's sync need not wait.
+            job.list = None;
+            let lists = vec![Ok(list.unpack())];
+            self.search_lists(runtime, name, priority, vec![job], lists).await;
+        }
+    }
+
+    /// Returns the cached positions that a search may use.
+    async fn cached_positions<'a>(
+        &self,
+        runtime: &'a Runtime,
+        job: &UndeliveredJob,
+        list: &AccountList,
+    ) -> Known<'a, Found> {
+        let count = list.conversations.len();
+        if job.cause != LOGIN || count < LONG_LIST_MIN {
+            return Known::default();
+        }
+        let changes = runtime.changes_now(list.conversations.iter().map(|listed| &listed.conversation.0[..]));
+        self.caught_up.open(changes.await, &job.account, job.class, count)
     }
 
     #[crate::boxed]
     async fn search_lists(
         &self,
+        runtime: &Runtime,
         name: &DatabaseName,
         priority: Priority,
         mut jobs: Vec<UndeliveredJob>,
@@ -224,10 +317,20 @@ impl Databases {
                 notify(&job.session.mailbox, Event::UndeliveredFailed);
                 continue;
             };
-            let listed = list.conversations.iter().map(|listed| listed.conversation);
+            let caught_up = self.cached_positions(runtime, &job, &list).await;
+            let mut search = Search {
+                is_new: job.scope.is_none() && !list.classes.contains(&job.class),
+                job,
+                positions: Vec::new(),
+                complete: !undecided.contains(&index),
+                caught_up,
+            };
+            let unknown = search.add_cached(&list);
+            let job = &search.job;
+            runtime.metrics.conversations_read(job.cause, unknown.len());
             // Every account has a system conversation, so it is not listed.
             let of_system = Some(placement::system_conversation(&job.account)).filter(|id| job.covers(id));
-            for conversation in listed.chain(of_system) {
+            for conversation in unknown.into_iter().chain(of_system) {
                 let (database, epoch) = self.place(&conversation.0);
                 let query = PositionQuery {
                     conversation,
@@ -236,24 +339,15 @@ impl Databases {
                 };
                 queries.entry(database).or_default().push((searches.len(), query));
             }
-            searches.push(Search {
-                is_new: job.scope.is_none() && !list.classes.contains(&job.class),
-                job,
-                positions: Vec::new(),
-                complete: !undecided.contains(&index),
-            });
+            searches.push(search);
         }
         let stands = queries
             .into_iter()
             .map(|(database, queries)| self.stands(database, priority, &searches, queries));
         let stands = join_all(stands).await;
         for stand in stands.into_iter().flatten() {
-            let search = &mut searches[stand.search];
-            search.complete &= stand.done;
-            // A repair must also find what another session with the same cursor has confirmed.
-            let wants_all = search.job.all || search.job.scope.is_some();
-            let is_wanted = |position: &Position| wants_all || position.cursor < position.head;
-            search.positions.extend(stand.position.filter(is_wanted));
+            let index = stand.search;
+            searches[index].add_read(stand);
         }
         self.list_new_classes(name, &mut searches).await;
         searches.into_iter().for_each(Search::report);
@@ -296,7 +390,7 @@ impl Databases {
     async fn skip_unchanged(
         &self,
         name: &DatabaseName,
-        searches: &[Search],
+        searches: &[Search<'_>],
         queries: &mut Vec<(usize, PositionQuery)>,
     ) -> bool {
         let is_repeated = |search: usize| !searches[search].job.all && !searches[search].is_new;
@@ -331,7 +425,7 @@ impl Databases {
         &self,
         name: DatabaseName,
         priority: Priority,
-        searches: &[Search],
+        searches: &[Search<'_>],
         mut queries: Vec<(usize, PositionQuery)>,
     ) -> Vec<SearchResult> {
         // One statement runs at a time.
@@ -344,7 +438,7 @@ impl Databases {
         let (places, queries): (Vec<usize>, Vec<PositionQuery>) = queries.into_iter().unzip();
         let unread = |search: usize| SearchResult {
             search,
-            position: None,
+            found: None,
             done: false,
         };
         if !responds {
@@ -365,11 +459,6 @@ impl Databases {
             if position.windows.is_some() {
                 job.session.found(query.conversation, &position);
             }
-            // An empty conversation is omitted, except for a room's members, who would all read it at its
-            // first message.
-            if position.head == Seq(0) && !position.windows.as_ref().is_some_and(Windows::is_open) {
-                continue;
-            }
             let mut cursor = position.cursor(&job.account, job.class);
             // An empty conversation needs no cursor.
             if *is_new && position.head > Seq(0) && !position.has_cursor(job.class) {
@@ -384,15 +473,19 @@ impl Databases {
                 };
                 begun.push((stands.len(), begins));
             }
-            stands.push(SearchResult {
-                search: place,
-                position: Some(Position {
+            let found = Found {
+                position: Position {
                     conversation: query.conversation,
                     cursor,
                     floor: position.floor(),
                     head: position.head,
                     settled: position.settled(&job.account, job.class),
-                }),
+                },
+                room: position.windows.map(|windows| (windows, position.room_head)),
+            };
+            stands.push(SearchResult {
+                search: place,
+                found: Some(found),
                 done: true,
             });
         }
@@ -401,8 +494,8 @@ impl Databases {
         for (place, cursor) in places.into_iter().zip(cursors) {
             let stand = &mut stands[place];
             stand.done = cursor.is_some();
-            if let (Some(position), Some(cursor)) = (&mut stand.position, cursor) {
-                position.cursor = cursor;
+            if let (Some(found), Some(cursor)) = (&mut stand.found, cursor) {
+                found.position.cursor = cursor;
             }
         }
         stands
@@ -439,11 +532,11 @@ impl Databases {
     }
 
     /// Adds new classes to their accounts' lists, once all their cursors exist.
-    async fn list_new_classes(&self, name: &DatabaseName, searches: &mut [Search]) {
+    async fn list_new_classes(&self, name: &DatabaseName, searches: &mut [Search<'_>]) {
         let newcomers = searches
             .iter_mut()
             .filter(|search| search.is_new && search.complete);
-        let (entries, newcomers): (Vec<ClassEntry>, Vec<&mut Search>) = newcomers
+        let (entries, newcomers): (Vec<ClassEntry>, Vec<&mut Search<'_>>) = newcomers
             .map(|search| {
                 let entry = ClassEntry {
                     account: search.job.account.clone(),

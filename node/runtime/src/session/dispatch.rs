@@ -5,9 +5,10 @@ use crate::health::HealthRegistry;
 use crate::periodic::Periodic;
 use std::sync::Arc;
 use std::time::Duration;
+use tim_core::conversation::Windows;
 use tim_core::delivery::Push;
 use tim_core::dispatch::{Dispatcher, Posts, TICK_MS};
-use tim_core::id::{ConversationId, MessageKey, SessionId};
+use tim_core::id::{ConversationId, MessageKey, Seq, SessionId};
 use tim_core::session::Event;
 use tim_store::Position;
 
@@ -78,6 +79,11 @@ impl Requester {
             .windows
             .as_ref()
             .map(|windows| (windows, position.room_head));
+        self.found_in(conversation, room);
+    }
+
+    /// [`Self::found`], given the account's windows and the newest entry if it is a room.
+    pub(crate) fn found_in(&self, conversation: ConversationId, room: Option<(&Windows, Seq)>) {
         self.table.dispatch(&Traces::new(), |dispatcher, posts| {
             dispatcher.found(self.id, conversation, room, posts)
         });

@@ -39,7 +39,7 @@ impl Accounts {
         account: &AccountId,
         keep: fn(&Acquaintance) -> bool,
     ) -> Result<Vec<AccountId>, Error> {
-        let known = self.runtime.databases.acquaintances(account).await?;
+        let known = self.runtime.related_accounts(account).await?;
         Ok(known
             .into_iter()
             .filter(keep)

@@ -13,6 +13,7 @@ use tim_catalogue::Report;
 use tim_core::id::DatabaseName;
 use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Summary, Token};
 use tim_node_runtime::change_feed::Changes;
+use tim_node_runtime::conversation_cache::Known;
 use tim_node_runtime::databases::Urgency;
 use tim_store::{InboxList, Priority};
 use tim_wire::extension::TimResponse;
@@ -24,8 +25,10 @@ struct ListSync<'a> {
     salt: u32,
     external: External,
     changes: Changes<'a>,
-    /// Without one, the sync reads all conversations.
+    /// Without one, the sync compares all conversations with the token.
     point: Option<SyncPoint>,
+    /// Those of a long list, which the comparison need not read.
+    summaries: Known<'a, Option<Summary>>,
 }
 
 /// What a page leaves out.
@@ -78,7 +81,7 @@ impl Lists {
             .token
             .and_then(|token| self.sync_points.get(&(account.clone(), salt), token));
         let changes = match &point {
-            None => self.runtime.databases.unread_changes(),
+            None => self.runtime.list_changes(account).await,
             Some(point) => {
                 let changes = if point.is_paging || principal.is_administered {
                     self.runtime.changes_now(point.ids(account))
@@ -101,6 +104,7 @@ impl Lists {
             external,
             changes,
             point,
+            summaries: Known::default(),
         };
         priority.scope(Box::pin(sync.run(page))).await
     }
@@ -110,6 +114,8 @@ impl ListSync<'_> {
     async fn run(mut self, mut page: Page) -> Result<TimResponse, Error> {
         let account = &self.principal.account;
         let (list, is_list_current) = self.list().await?;
+        let databases = &self.lists.runtime.databases;
+        self.summaries = databases.known_summaries(self.changes, account, list.ids().len());
         let mut covered = Vec::new();
         let point = self.point.as_ref();
         let mut wanted = list.select(&mut |key| {
@@ -259,7 +265,7 @@ impl ListSync<'_> {
         })
     }
 
-    /// Returns the candidates whose summaries an earlier page has read, and the other conversations.
+    /// Returns the candidates whose summaries an earlier request has read, and the other conversations.
     fn reuse_summaries<'c>(
         &self,
         mut conversations: Vec<&'c Conversation>,
@@ -273,12 +279,14 @@ impl ListSync<'_> {
             let summary = self
                 .point
                 .as_ref()
-                .and_then(|point| point.summary(self.changes, account, key));
+                .and_then(|point| point.summary(self.changes, account, key))
+                .map(Some)
+                .or_else(|| self.summaries.get(&key.conversation));
             // A partial list must skip the conversations whose details cannot be read.
             let is_known = summary.is_some() && !databases.is_failing(&key.conversation.0);
             if is_known {
                 known.push(*conversation);
-                summaries.push(summary);
+                summaries.push(summary.flatten());
             }
             !is_known
         });
@@ -331,7 +339,13 @@ impl ListSync<'_> {
             ("full_sync", Urgency::FullSync, Some(permit.await?))
         };
         lists.runtime.metrics.conversations_read(cause, part.len());
-        let mut candidates = lists.candidates(account, part, &self.external, urgency).await?;
+        let keys = Vec::from_iter(part.iter().map(|(key, _)| *key));
+        let databases = &lists.runtime.databases;
+        let summaries = databases.inbox_summaries(account, &keys, urgency).await?;
+        for (key, summary) in keys.iter().zip(&summaries) {
+            self.summaries.insert(key.conversation, *summary);
+        }
+        let mut candidates = lists.with_summaries(account, part, summaries, &self.external);
         let mut changed = Vec::new();
         let mut queries = Vec::new();
         for candidate in &mut candidates {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use tim_core::id::AccountId;
 use tim_core::inbox::{Key, Summary};
-use tim_core::journal::{CacheVersion, Kind, member_key};
+use tim_core::journal::{CacheVersion, Kind};
 use tim_core::placement;
 use tim_core::time::Moment;
 use tim_node_runtime::capacity::cache_bytes;
@@ -48,7 +48,7 @@ pub(super) fn next_full_check() -> Moment {
 impl SyncPoint {
     /// Returns the IDs whose databases a sync depends on.
     pub(super) fn ids<'a>(&'a self, account: &'a AccountId) -> impl Iterator<Item = &'a [u8]> {
-        std::iter::once(account.as_bytes()).chain(self.list.ids().map(|id| &id.0[..]))
+        self.list.placed_ids(account)
     }
 
     /// Returns whether the changes in an ID's database are known since this point.
@@ -87,10 +87,7 @@ impl SyncPoint {
     }
 
     fn is_unchanged(&self, changes: Changes<'_>, account: &AccountId, key: &InboxKey) -> bool {
-        let conversation = placement::hash(&key.conversation.0);
-        let is_unchanged = |key| changes.has_changed(Kind::Activity, key, self.cache_version) == Some(false);
-        is_unchanged(conversation)
-            && is_unchanged(member_key(conversation, placement::hash(account.as_bytes())))
+        changes.has_same_activity(&key.conversation, account, self.cache_version)
     }
 }
 

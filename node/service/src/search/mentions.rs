@@ -35,11 +35,7 @@ impl Search {
     ) -> Result<Vec<(Chat, (Key, i64))>, Error> {
         let scope = self.scope(viewer, chat, true).await?;
         let conversations = Vec::from_iter(scope.iter().map(|(chat, _)| chat.conversation(viewer)));
-        let found = self
-            .runtime
-            .databases
-            .have_mentions(&conversations, viewer)
-            .await?;
+        let found = self.lists.have_mentions(viewer, &conversations).await?;
         let kept = scope
             .into_iter()
             .zip(found)

@@ -86,11 +86,14 @@ async fn cached_list_equals_the_stored_one(engine: Engine) {
         let stored = roster::lists_of(&database, &[(me.clone(), EPOCH)]).await;
         let stored = stored.unwrap().remove(0).unwrap();
         assert_eq!(
-            inbox::to_list(&database, &found).conversations(),
+            inbox::to_list(&database, &stored).conversations(),
             list.conversations()
         );
         assert!(list.conversations().iter().all(|(key, _)| list.contains(key)));
         assert_eq!(stored.conversations, found);
+        let classes = list.unpack().classes;
+        assert_eq!(classes.len(), stored.classes.len());
+        assert!(stored.classes.iter().all(|class| classes.contains(class)));
     }
     let unchanged = inbox::list(&database, EPOCH, &me, Some(&list)).await.unwrap();
     assert!(Arc::ptr_eq(&list, &unchanged));

@@ -7,6 +7,7 @@ mod catch_up;
 mod cost;
 mod inbox;
 mod jobs;
+mod long_lists;
 mod mentions;
 mod messenger;
 mod reads;

@@ -22,7 +22,7 @@ const LEFT_OUT: u64 = 1_500;
 const ROWS_MAX: u64 = 500;
 
 /// Returns the result of `work`, and the rows that the node has received meanwhile.
-async fn with_rows<T>(service: &Service, work: impl Future<Output = T>) -> (T, u64) {
+pub(super) async fn with_rows<T>(service: &Service, work: impl Future<Output = T>) -> (T, u64) {
     let store = service.runtime.databases.store();
     let database = store.database(&store.databases()[0]).unwrap();
     let before = database.rows_received();

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use sea_orm::QueryResult;
-use tim_core::id::{AccountId, ConversationId, Epoch, MAX_NAME_BYTES, RoomId, Slot};
+use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, MAX_NAME_BYTES, RoomId, Slot};
 use tim_core::inbox::Key;
 use tim_core::placement;
 
@@ -18,7 +18,7 @@ use crate::sql::param::params;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::roster::{CONVERSATION, Listed, ListedConversation};
+use crate::tables::roster::{AccountList, CONVERSATION, DEVICE_CLASS, Listed, ListedConversation};
 
 /// A cached list up to this length is read whole, which costs less than a second round trip if it has
 /// changed.
@@ -70,10 +70,16 @@ pub struct InboxList {
     rows: Box<[Row]>,
     /// The IDs of the rows' peers and rooms, concatenated.
     names: Box<str>,
+    /// The device classes that have logged in.
+    classes: Box<[DeviceClass]>,
 }
 
 impl InboxList {
-    fn new(stored: Option<u64>, mut conversations: Vec<(InboxKey, ListedConversation)>) -> Self {
+    fn new(
+        stored: Option<u64>,
+        mut conversations: Vec<(InboxKey, ListedConversation)>,
+        classes: &[DeviceClass],
+    ) -> Self {
         conversations.sort_unstable_by_key(|(key, _)| (key.slot, key.row));
         let mut rows = Vec::with_capacity(conversations.len());
         let mut names = String::new();
@@ -94,12 +100,18 @@ impl InboxList {
             stored,
             rows: rows.into(),
             names: names.as_str().into(),
+            classes: classes.into(),
         }
     }
 
     /// Returns the IDs of the conversations.
     pub fn ids(&self) -> impl ExactSizeIterator<Item = &ConversationId> {
         self.rows.iter().map(|row| &row.conversation)
+    }
+
+    /// Returns the IDs whose databases hold the list of `account` and its conversations.
+    pub fn placed_ids<'a>(&'a self, account: &'a AccountId) -> impl Iterator<Item = &'a [u8]> {
+        std::iter::once(account.as_bytes()).chain(self.ids().map(|id| &id.0[..]))
     }
 
     /// Returns whether a conversation is in the list.
@@ -109,6 +121,15 @@ impl InboxList {
         self.rows
             .binary_search_by_key(&(key.slot, key.row), order)
             .is_ok()
+    }
+
+    /// Unpacks the conversations and the device classes.
+    #[must_use]
+    pub fn unpack(&self) -> AccountList {
+        AccountList {
+            conversations: Vec::from_iter(self.conversations().into_iter().map(|(_, listed)| listed)),
+            classes: self.classes.to_vec(),
+        }
     }
 
     /// Unpacks all conversations.
@@ -154,7 +175,7 @@ impl InboxList {
     /// Returns the memory that the list takes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        size_of::<Self>() + size_of_val(&*self.rows) + self.names.len()
+        size_of::<Self>() + size_of_val(&*self.rows) + self.names.len() + size_of_val(&*self.classes)
     }
 }
 
@@ -170,9 +191,13 @@ pub fn key(database: &Database, conversation: ConversationId) -> InboxKey {
 
 /// Packs a list that another query has read.
 #[must_use]
-pub fn to_list(database: &Database, conversations: &[ListedConversation]) -> InboxList {
+pub fn to_list(database: &Database, list: &AccountList) -> InboxList {
     let keyed = |listed: &ListedConversation| (key(database, listed.conversation), listed.clone());
-    InboxList::new(None, conversations.iter().map(keyed).collect())
+    InboxList::new(
+        None,
+        list.conversations.iter().map(keyed).collect(),
+        &list.classes,
+    )
 }
 
 /// Returns an account's current list. `known` is an earlier result for that account, from any database. It is
@@ -225,22 +250,29 @@ fn decrypt_list(
     let mut keys = &stored[..];
     let mut sealed = &sealed[..];
     let mut conversations = Vec::with_capacity(rows.len());
+    let mut classes: Vec<DeviceClass> = Vec::new();
     for [listed, length] in rows {
         let row = take_key(&mut keys).map_err(error)?;
         let sealed = take(&mut sealed, length).map_err(error)?;
+        let place = Place {
+            table: &ACCOUNT_CONVERSATION,
+            column: "sealed",
+            keys: &[&owner, &row],
+        };
         if let Some(&one) = known.get(&row) {
             conversations.push(one.clone());
         } else if listed == i64::from(CONVERSATION) {
-            let place = Place {
-                table: &ACCOUNT_CONVERSATION,
-                column: "sealed",
-                keys: &[&owner, &row],
-            };
             let listed: ListedConversation = database.decrypt(place, sealed.to_vec())?;
             conversations.push((key(database, listed.conversation), listed));
+        } else if listed == i64::from(DEVICE_CLASS) {
+            classes.push(database.decrypt(place, sealed.to_vec())?);
         }
     }
-    Ok(InboxList::new(Some(placement::hash(&stored)), conversations))
+    Ok(InboxList::new(
+        Some(placement::hash(&stored)),
+        conversations,
+        &classes,
+    ))
 }
 
 /// Rows come in index order. In any other order, the list would only be read again.

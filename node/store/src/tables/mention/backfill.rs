@@ -5,6 +5,7 @@
 //! runs once more.
 
 use tim_core::id::{Epoch, Seq, Slot};
+use tim_core::journal::{Invalidation, Kind, Target};
 use tim_core::placement::SLOT_COUNT;
 
 use crate::sql::entity::{self, CONVERSATION};
@@ -98,6 +99,11 @@ pub async fn index(
         let rows = &rows;
         let write = database.transact(Access::Write, async |transaction| {
             transaction.admit_all(&[key.0], epoch, Access::Write).await?;
+            // Nodes cache that a conversation has no mentions. Only its slot is known here.
+            transaction.written.report(&[]).invalidations.push(Invalidation {
+                kind: Kind::Activity,
+                target: Target::Slot(key.0),
+            });
             transaction.insert_absent(rows.clone()).await
         });
         write.await?;

@@ -1,0 +1,283 @@
+//! An account with a long list gets exact results, and its requests read only what has changed.
+
+use super::inbox::{call, post, request, text};
+use super::reads::with_rows;
+use super::{create_room, membership, start_with, user};
+use crate::support::administered::Administered;
+use crate::support::messenger::auth_with_gaps;
+use crate::support::people::OPEN;
+use crate::support::raw::Raw;
+use crate::support::{TestCluster, eventually};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use futures::future::join_all;
+use serde_json::json;
+use std::sync::Arc;
+use std::time::Duration;
+use tim_core::conversation::{MemberStateChange, RoomOperation};
+use tim_core::id::{AccountId, Mid};
+use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Token};
+use tim_core::placement;
+use tim_node_runtime::conversation_cache::LONG_LIST_MIN;
+use tim_node_service::lists::UnreadTotal;
+use tim_node_service::messenger::Chat;
+use tim_node_service::{Principal, Service};
+use tim_wire::Encoding;
+use tim_wire::extension::message::MENTIONS;
+use tim_wire::extension::{TimRequest, TimResponse, op};
+use tim_wire::structs::operation::NORMAL;
+use tokio::time::sleep;
+
+/// Alice's first conversations are rooms.
+const ROOMS: usize = 2;
+/// A request that receives no more rows has not read the list or its conversations.
+const ROWS_MAX: u64 = LONG_LIST_MIN as u64 - 1;
+
+/// One of Alice's conversations, and what she should see of it.
+struct Conversation {
+    sender: Principal,
+    /// The sender's name for it, and Alice's.
+    chats: [Chat; 2],
+    newest: Option<i64>,
+    unread: i64,
+    mentions: i64,
+    is_muted: bool,
+}
+
+impl Conversation {
+    fn new(sender: Principal, chats: [Chat; 2]) -> Self {
+        Self {
+            sender,
+            chats,
+            newest: None,
+            unread: 0,
+            mentions: 0,
+            is_muted: false,
+        }
+    }
+
+    async fn direct(service: &Service, alice: &Principal, number: usize) -> Self {
+        let sender = user(service, &format!("customer{number}")).await;
+        let chats = [alice, &sender].map(|to| Chat::Peer(to.account.clone()));
+        Self::new(sender, chats)
+    }
+
+    async fn post(&mut self, service: &Service, said: &str, mentions_alice: bool) {
+        let mut message = text(&self.chats[0], said);
+        if mentions_alice {
+            message.extend = Some([(MENTIONS.to_owned(), "alice".to_owned())].into());
+            self.mentions += 1;
+        }
+        self.newest = post(service, &self.sender, message).await;
+        self.unread += 1;
+    }
+}
+
+struct Scene<'a> {
+    service: Arc<Service>,
+    cluster: &'a TestCluster,
+    alice: Principal,
+    conversations: Vec<Conversation>,
+}
+
+impl<'a> Scene<'a> {
+    /// Gives Alice a long list with an unread message in each conversation, and delivers them.
+    async fn new(service: Arc<Service>, cluster: &'a TestCluster) -> Self {
+        cluster.register(0, "alice").await;
+        let alice = Principal::administered(AccountId::new("alice").unwrap(), None);
+        let direct = (ROOMS..LONG_LIST_MIN).map(|number| Conversation::direct(&service, &alice, number));
+        let mut conversations = join_all(direct).await;
+        for number in 0..ROOMS {
+            let founder = user(&service, &format!("founder{number}")).await;
+            let room = create_room(&service, &founder).await;
+            let join = membership(&room, RoomOperation::Join, None);
+            service.send_path.submit(&alice, join).await.unwrap();
+            let chats = [Chat::Room(room.clone()), Chat::Room(room)];
+            conversations.insert(0, Conversation::new(founder, chats));
+        }
+        for some in conversations.chunks_mut(64) {
+            join_all(some.iter_mut().map(|one| one.post(&service, "hello", false))).await;
+        }
+        let scene = Self {
+            service,
+            cluster,
+            alice,
+            conversations,
+        };
+        assert_eq!(scene.backlog().await.len(), LONG_LIST_MIN);
+        scene
+    }
+
+    /// Logs in, and returns the texts of the offline messages.
+    async fn backlog(&self) -> Vec<String> {
+        let auth = auth_with_gaps("alice", "phone", false);
+        let mut device = Box::pin(Raw::logged_in(self.cluster.port(0), &auth)).await;
+        let messages = Box::pin(device.offline()).await;
+        device.close().await;
+        // The session saves its cursors, and the next message gets a later timestamp.
+        sleep(Duration::from_secs(1)).await;
+        let normal = messages.into_iter().filter(|message| message.od_type == NORMAL);
+        normal.filter_map(|message| message.data_string).collect()
+    }
+
+    async fn total(&self) -> UnreadTotal {
+        self.service.lists.unread_total(&self.alice).await.unwrap()
+    }
+
+    fn expected_total(&self) -> UnreadTotal {
+        let mut total = UnreadTotal::default();
+        for conversation in &self.conversations {
+            total.mentions += conversation.mentions;
+            if conversation.is_muted {
+                total.muted_messages += conversation.unread;
+            } else {
+                total.messages += conversation.unread;
+                total.conversations += i64::from(conversation.unread > 0);
+            }
+        }
+        total
+    }
+
+    /// Returns the text of the first result of an operation that has no token.
+    async fn first_text(&self, operation: &str) -> Option<String> {
+        let first = TimRequest {
+            limit: Some(1),
+            text: (operation == op::SEARCH).then(|| "step".to_owned()),
+            ..request(operation, None, None)
+        };
+        let TimResponse {
+            conversations,
+            messages,
+            ..
+        } = call(&self.service, &self.alice, first).await.unwrap();
+        match conversations {
+            Some(conversations) => conversations.into_iter().next()?.preview?.data_string,
+            None => messages?.into_iter().next()?.message.data_string,
+        }
+    }
+
+    /// Makes one change. Returns its text if it is a message, and whether that mentions Alice.
+    async fn change(&mut self, step: u64) -> Option<(String, bool)> {
+        // Few conversations are chosen, so that each gets several kinds of change.
+        let mut index = placement::hash(&step.to_be_bytes()) as usize % (2 * ROOMS);
+        let mut change = MemberStateChange::default();
+        let action = step % 5;
+        match action {
+            0 => index %= ROOMS,
+            1 => {
+                index = self.conversations.len();
+                let new = Conversation::direct(&self.service, &self.alice, index).await;
+                self.conversations.push(new);
+            }
+            _ => {}
+        }
+        let conversation = &mut self.conversations[index];
+        match action {
+            0..=2 => {
+                let said = format!("step {step}");
+                conversation.post(&self.service, &said, action == 0).await;
+                return Some((said, action == 0));
+            }
+            3 => {
+                change.read = conversation.newest.map(|mid| Mid(mid.cast_unsigned()));
+                conversation.unread = 0;
+                conversation.mentions = 0;
+            }
+            _ => {
+                conversation.is_muted = !conversation.is_muted;
+                change.muted = Some(conversation.is_muted);
+            }
+        }
+        let chat = &conversation.chats[1];
+        let changed = self.service.change_conversation(&self.alice, chat, change);
+        changed.await.unwrap();
+        None
+    }
+}
+
+#[tim_macros::scenario]
+async fn long_list_shows_every_change_and_reads_nothing_else() {
+    let (service, (_node, cluster)) =
+        start_with(|config| config.accounts.allow_non_friend_messages = true).await;
+    let mut scene = Box::pin(Scene::new(service, &cluster)).await;
+    let (total, rows) = with_rows(&scene.service, scene.total()).await;
+    assert_eq!(total, scene.expected_total());
+    assert!(rows > ROWS_MAX, "the first count has read only {rows} rows");
+    assert_eq!(scene.first_text(op::MENTIONS).await, None);
+
+    let mut newest = None;
+    let mut newest_mention = None;
+    for step in 0..15 {
+        let mut undelivered = Vec::new();
+        if let Some((said, is_mention)) = Box::pin(scene.change(step)).await {
+            undelivered.push(said.clone());
+            if is_mention {
+                newest_mention = Some(said.clone());
+            }
+            newest = Some(said);
+        }
+        assert_eq!(scene.total().await, scene.expected_total(), "step {step}");
+        assert_eq!(scene.first_text(op::CONVERSATIONS).await, newest, "step {step}");
+        assert_eq!(scene.first_text(op::SEARCH).await, newest, "step {step}");
+        assert_eq!(
+            scene.first_text(op::MENTIONS).await,
+            newest_mention,
+            "step {step}"
+        );
+        assert_eq!(scene.backlog().await, undelivered, "step {step}");
+    }
+
+    // Background jobs receive rows too, so one quiet attempt suffices.
+    eventually("all requests together read less than the list", async || {
+        let requests = Box::pin(async {
+            scene.total().await;
+            for operation in [op::CONVERSATIONS, op::SEARCH, op::MENTIONS] {
+                scene.first_text(operation).await;
+            }
+        });
+        with_rows(&scene.service, requests).await.1 <= ROWS_MAX
+    })
+    .await;
+    eventually("a login reads less than the list", async || {
+        with_rows(&scene.service, scene.backlog()).await.1 <= ROWS_MAX
+    })
+    .await;
+}
+
+#[tim_macros::scenario]
+async fn admin_api_pages_with_a_handle_and_accepts_the_longest_token() {
+    const LISTED: usize = 45;
+    let site = Administered::start(1, "").await;
+    let id = site.cluster.register(0, "alice").await;
+    let mut alice = Box::pin(Raw::online(site.cluster.port(0), "alice", None, Encoding::Thrift)).await;
+    for _ in 0..LISTED {
+        alice.new_room(OPEN, &[]).await;
+    }
+    let path = format!("/accounts/{id}/conversations");
+    let page = async |token: &str, limit: usize| {
+        let body = json!({"token": token, "limit": limit, "shortToken": true});
+        let (status, page) = site.api("POST", &path, body).await;
+        assert_eq!(status, 200, "{page}");
+        page
+    };
+    let first = page("", LISTED - 1).await;
+    let last = page(first["tokenHandle"].as_str().unwrap(), 100).await;
+    assert_eq!(last["conversations"].as_array().unwrap().len(), 1);
+    assert_eq!(last["token"], "");
+    let whole = [&first["token"], &last["tokenSuffix"]].map(|part| part.as_str().unwrap());
+    assert_eq!(page(&whole.concat(), 100).await["conversations"], json!([]));
+
+    let mut longest = Token::default();
+    for number in 0..MAX_CONVERSATIONS as u16 {
+        let [high, low] = number.to_be_bytes();
+        longest.cover(&Item {
+            key: Key([0, 0, 0, 0, high, low]),
+            fingerprint: 0,
+            pinned: false,
+            timestamp_ns: 0,
+        });
+    }
+    let longest = BASE64.encode(longest.encode(&AccountId::new(id.as_str()).unwrap()));
+    let synced = page(&longest, 1).await;
+    assert_eq!(synced["removed"].as_array().unwrap().len(), MAX_CONVERSATIONS);
+}
