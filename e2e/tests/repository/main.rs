@@ -18,5 +18,6 @@ mod manifests;
 mod monitoring;
 mod release;
 mod selectors;
+mod swept_subcommands;
 mod tasks;
 mod workflows;

@@ -2,19 +2,27 @@
 //! limits and with docs/reference/round-trips.md.
 //!
 //! The requests are those of `tenants/probes.txt` and `round_trips/requests.txt`. `TIM_TEST_ROUND_TRIPS=TEXT`
-//! prints the statements of the rows whose name contains that text.
+//! prints the statements of the rows whose name contains that text. [`growth`] sends the same requests on
+//! data of two sizes.
 
+mod fixture;
+mod growth;
+mod meter;
 mod page;
+mod paging;
 mod relay;
 mod subject;
+mod sweep;
 mod wire;
 
 use super::tenants::table::{self, Line};
+use meter::Cost;
 use relay::Wait;
 use std::collections::BTreeMap;
 use std::fmt;
 
-const UPDATE: &str = "TIM_WRITE_ROUND_TRIPS=1 cargo test --test scenarios round_trips -- --ignored";
+const UPDATE: &str =
+    "TIM_WRITE_ROUND_TRIPS=1 cargo test --test scenarios round_trips -- --ignored --skip growth";
 const SEND: &str = "Command 90 `Message`, in an active conversation";
 
 /// The limits on PostgreSQL: of a send or a read-only request, and of any other.
@@ -35,6 +43,10 @@ struct Sample {
     name: String,
     request: String,
     waits: Vec<Wait>,
+    /// Zero unless the subject has a meter.
+    cost: Cost,
+    /// The cost of the later pages, if there are any and they were requested.
+    rest: Option<Cost>,
     failure: Option<String>,
 }
 

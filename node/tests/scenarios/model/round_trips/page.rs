@@ -31,11 +31,16 @@ fn route(route: &Route) -> String {
     format!("Route `{}` {}", route.path, route.method)
 }
 
+/// Returns the route that a line calls, if it calls one.
+pub(super) fn route_of(line: &Line) -> Option<&'static Route> {
+    ROUTES.iter().find(|route| line.calls(route))
+}
+
 /// Returns the row that a line counts for.
 pub(super) fn name(line: &Line) -> String {
     let target = line.request.split(' ').next().unwrap();
     if target.contains(':') {
-        return route(ROUTES.iter().find(|route| line.calls(route)).unwrap());
+        return route(route_of(line).unwrap());
     }
     let Ok(number) = target.parse::<u8>() else {
         let suffix = if line.actor == "fetch" {
@@ -132,20 +137,26 @@ fn lock() -> std::fs::File {
     file
 }
 
-#[test]
-fn every_operation_and_route_has_a_row() {
+/// Returns the start of a row's name for each command, operation, route and probe.
+pub(super) fn required() -> Vec<String> {
     // A confirmation has no response, and only the server sends the others.
     let commands = Command::ALL
         .into_iter()
         .filter(|command| ![12, 18, 20].contains(&command.number()));
     let probes = super::probes();
-    let mut missing = Vec::from_iter(op::ALL.iter().copied().map(operation));
-    missing.extend(
+    let mut names = Vec::from_iter(op::ALL.iter().copied().map(operation));
+    names.extend(
         commands
             .map(command)
             .chain(ROUTES.iter().map(route))
             .chain(probes.iter().map(name)),
     );
+    names
+}
+
+#[test]
+fn every_operation_and_route_has_a_row() {
+    let mut missing = required();
     let (_, rows) = read();
     missing.retain(|name| !rows.keys().any(|row| row.starts_with(name)));
     assert!(

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tim_test_support::database::{Kind, Server};
@@ -35,13 +36,15 @@ struct State {
     waits: Vec<Wait>,
     /// The length of `waits` when the node last wrote to a client.
     answered: usize,
-    /// The caller of [`Relay::settle`].
-    settling: Option<oneshot::Sender<()>>,
+    /// The seconds and the caller of [`Relay::jump`].
+    settling: Option<(u64, oneshot::Sender<()>)>,
 }
 
 pub(super) struct Relay {
-    pub(super) port: u16,
+    port: u16,
+    kind: Kind,
     state: Arc<Mutex<State>>,
+    response_bytes: Arc<AtomicUsize>,
 }
 
 impl Relay {
@@ -51,7 +54,9 @@ impl Relay {
         listener.set_nonblocking(true).unwrap();
         let relay = Self {
             port: listener.local_addr().unwrap().port(),
+            kind,
             state: Arc::default(),
+            response_bytes: Arc::default(),
         };
         let mut pump = Pump {
             listener,
@@ -70,11 +75,25 @@ impl Relay {
         relay
     }
 
+    /// Returns the DSN that reaches a database through the relay.
+    pub(super) fn dsn(&self, database: &str) -> String {
+        let port = self.port;
+        match self.kind {
+            Kind::Postgres => format!("postgres://postgres@127.0.0.1:{port}/{database}?sslmode=disable"),
+            Kind::MariaDb => format!("mariadb://root@127.0.0.1:{port}/{database}?ssl-mode=disabled"),
+        }
+    }
+
     /// Jumps to the next whole second, and waits until the deferred and periodic work that is then due has
     /// ended.
     pub(super) async fn settle(&self) {
+        self.jump(1).await;
+    }
+
+    /// [`Self::settle`] for several seconds in one step. With 0, no time passes.
+    pub(super) async fn jump(&self, seconds: u64) {
         let (sender, settled) = oneshot::channel();
-        self.state.lock().settling = Some(sender);
+        self.state.lock().settling = Some((seconds, sender));
         settled.await.unwrap();
     }
 
@@ -86,11 +105,18 @@ impl Relay {
         state.waits
     }
 
+    /// Returns the bytes that the node has written to tapped connections since the last call.
+    pub(super) fn take_response_bytes(&self) -> usize {
+        self.response_bytes.swap(0, Ordering::Relaxed)
+    }
+
     /// Returns a port that leads to one of the node's, and notes when the node writes.
     pub(super) fn tap(&self, port: u16) -> u16 {
         let state = Arc::clone(&self.state);
-        let link = proxy::Link::inspected(move |direction, _| {
+        let response_bytes = Arc::clone(&self.response_bytes);
+        let link = proxy::Link::inspected(move |direction, chunk| {
             if direction == Direction::Response {
+                response_bytes.fetch_add(chunk.len(), Ordering::Relaxed);
                 let mut state = state.lock();
                 state.answered = state.waits.len();
             }
@@ -119,17 +145,15 @@ impl Pump {
             return Duration::ZERO;
         }
         let mut state = self.state.lock();
-        if state.settling.is_none() {
+        let Some((seconds, _)) = state.settling else {
             state.waits.push(Wait::Timer);
             return STEP;
-        }
-        let left = *self
-            .settles_at
-            .get_or_insert(Duration::from_secs(now.as_secs() + 1))
-            - now;
+        };
+        let end = Duration::from_secs(now.as_secs() + seconds);
+        let left = self.settles_at.get_or_insert(end).saturating_sub(now);
         if left.is_zero() {
             self.settles_at = None;
-            let _ = state.settling.take().unwrap().send(());
+            let _ = state.settling.take().unwrap().1.send(());
         }
         left
     }

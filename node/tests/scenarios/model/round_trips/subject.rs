@@ -1,8 +1,10 @@
 //! One node behind the relay, and the requests that are measured on it.
 
+use super::meter::{Cost, Meter};
 use super::relay::Relay;
 use super::{Engine, Sample, page};
 use crate::model::tenants::app::App;
+use crate::model::tenants::exchange::Frames;
 use crate::model::tenants::table::{self, Line, Values};
 use crate::model::tenants::{ENABLED, admin_token, exchange, sweep};
 use crate::privacy::mailboxes::{self, Visitor};
@@ -20,7 +22,7 @@ use tim_wire::extension::mailbox::TimMailboxRequest;
 use tim_wire::extension::{TimRequest, op};
 use tim_wire::{Command, Encoding};
 
-const DOMAIN: &str = "shop";
+pub(super) const DOMAIN: &str = "shop";
 const SESSIONS: &str = "[sessions]\nping_timeout_seconds = 3600\nlogin_interval_seconds = 0\n";
 /// The clock's jumps are no stalls.
 const MEMBERSHIP: &str = "suspicion_millis = 60000\nlate_tick_millis = 120000\n";
@@ -43,15 +45,11 @@ pub(super) async fn measure(engine: Engine) -> Vec<Sample> {
         kind,
         pooler.as_ref().map_or(server.port(), PgBouncer::port),
     );
-    let port = relay.port;
-    let dsn = |database: &str| match kind {
-        Kind::Postgres => format!("postgres://postgres@127.0.0.1:{port}/{database}?sslmode=disable"),
-        Kind::MariaDb => format!("mariadb://root@127.0.0.1:{port}/{database}?ssl-mode=disabled"),
-    };
     let push = Box::pin(PushReceiver::start()).await.unwrap();
     let cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
-    let mut plain = Subject::start(cluster, &relay, &dsn(&database), &push).await;
+    let mut plain = Subject::start(cluster, &relay, &relay.dsn(&database), &push).await;
     plain.app.prepare("stored", &Values::new()).await;
+    Box::pin(plain.registration()).await;
     plain.logins().await;
     plain.tables().await;
     Box::pin(plain.mailboxes()).await;
@@ -61,24 +59,31 @@ pub(super) async fn measure(engine: Engine) -> Vec<Sample> {
 
     let cluster = TestCluster::prepare(1, &["d0"]).federated();
     let database = server.create_database().unwrap();
-    let mut federated = Subject::start(cluster, &relay, &dsn(&database), &push).await;
+    let mut federated = Subject::start(cluster, &relay, &relay.dsn(&database), &push).await;
     Box::pin(federated.federation()).await;
     plain.samples.into_iter().chain(federated.samples).collect()
 }
 
-fn section(name: &str) -> Vec<Line> {
+pub(super) fn section(name: &str) -> Vec<Line> {
     table::section_of(include_str!("requests.txt"), name)
 }
 
-struct Subject<'a> {
-    cluster: TestCluster,
-    relay: &'a Relay,
-    app: App,
-    samples: Vec<Sample>,
+pub(super) struct Subject<'a> {
+    pub(super) cluster: TestCluster,
+    pub(super) relay: &'a Relay,
+    pub(super) app: App,
+    /// With a meter, a sample has its cost, and its round trips mean nothing.
+    pub(super) meter: Option<Meter<'a>>,
+    pub(super) samples: Vec<Sample>,
 }
 
 impl<'a> Subject<'a> {
-    async fn start(mut cluster: TestCluster, relay: &'a Relay, dsn: &str, push: &PushReceiver) -> Self {
+    pub(super) async fn start(
+        mut cluster: TestCluster,
+        relay: &'a Relay,
+        dsn: &str,
+        push: &PushReceiver,
+    ) -> Self {
         replace_file(&cluster.directory.path().join("dsn/d0"), dsn);
         let providers = push.config();
         let (web_push, _) = providers.split_once("[push.apns]").unwrap();
@@ -96,13 +101,14 @@ impl<'a> Subject<'a> {
             cluster,
             relay,
             app,
+            meter: None,
             samples: Vec::new(),
         };
         subject.fill_pool().await;
         subject
     }
 
-    fn port(&self) -> u16 {
+    pub(super) fn port(&self) -> u16 {
         self.app.client_ports[0]
     }
 
@@ -126,33 +132,47 @@ impl<'a> Subject<'a> {
     /// Leaves the node idle, with warm connections.
     async fn begin(&mut self) {
         self.app.take_deliveries().await;
-        self.use_connections().await;
-        self.relay.settle().await;
+        // A meter settles after each request instead, and needs no warm connections.
+        if self.meter.is_none() {
+            self.use_connections().await;
+            self.relay.settle().await;
+        }
         self.relay.take();
     }
 
-    fn end(&mut self, name: String, request: String) {
+    /// Returns the cost since the last call.
+    pub(super) async fn cost(&mut self) -> Cost {
+        match &mut self.meter {
+            Some(meter) => Box::pin(meter.finish()).await,
+            None => Cost::default(),
+        }
+    }
+
+    async fn end(&mut self, name: String, request: String) {
         let waits = self.relay.take();
+        let cost = self.cost().await;
         self.samples.push(Sample {
             name,
             request,
             waits,
+            cost,
+            rest: None,
             failure: None,
         });
     }
 
-    async fn measure<T>(&mut self, name: String, request: impl Future<Output = T>) -> T {
+    pub(super) async fn measure<T>(&mut self, name: String, request: impl Future<Output = T>) -> T {
         self.begin().await;
         let response = request.await;
-        self.end(name, String::new());
+        self.end(name, String::new()).await;
         response
     }
 
-    async fn line(&mut self, line: &Line, name: String) {
+    pub(super) async fn line(&mut self, line: &Line, name: String) -> Frames {
         self.begin().await;
         let request = line.request.replace("\\n", "\n");
         let response = self.app.send(line.actor, &request, &Values::new()).await;
-        self.end(name, format!("{} {}", line.actor, line.request));
+        self.end(name, format!("{} {}", line.actor, line.request)).await;
         let is_imported = response
             .field("/outcomes/0")
             .is_none_or(|outcome| outcome == "created");
@@ -166,6 +186,7 @@ impl<'a> Subject<'a> {
             self.samples.last_mut().unwrap().failure =
                 Some(format!("{request}: {response}, delivered {deliveries}"));
         }
+        response
     }
 
     async fn lines(&mut self, lines: Vec<Line>) {
@@ -174,13 +195,17 @@ impl<'a> Subject<'a> {
         }
     }
 
-    async fn tables(&mut self) {
+    pub(super) async fn warm_up(&mut self) {
         self.app.log_in().await;
         self.app.prepare("live", &Values::new()).await;
         // The first list of a cluster builds its index.
         self.app.send("root", "GET:/accounts", &Values::new()).await;
         // A search first indexes the names that have changed.
         self.app.send("me", "searchPeople {}", &Values::new()).await;
+    }
+
+    async fn tables(&mut self) {
+        self.warm_up().await;
         for line in section("sends") {
             self.line(&line, page::name(&line)).await;
             self.line(&line, super::SEND.to_owned()).await;
@@ -190,7 +215,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    async fn logins(&mut self) {
+    pub(super) async fn registration(&mut self) {
         let port = self.port();
         let auth = raw::auth("alice", "secret");
         for command in [Command::Register, Command::Token] {
@@ -202,6 +227,10 @@ impl<'a> Subject<'a> {
                 .await;
             assert!(ack.ok, "{ack:?}");
         }
+    }
+
+    async fn logins(&mut self) {
+        let port = self.port();
         let auth = exchange::auth("peer", DOMAIN);
         for device in ["new", "known"] {
             let sync = async {
@@ -244,7 +273,7 @@ impl<'a> Subject<'a> {
         }
     }
 
-    async fn mailboxes(&mut self) {
+    pub(super) async fn mailboxes(&mut self) {
         const MAILBOX: u8 = 1;
         const READER: (u8, u8) = (MAILBOX, MAILBOX);
         let (mut account, _) = exchange::log_in(self.port(), &messenger_auth("alice", None)).await;
@@ -283,11 +312,13 @@ impl<'a> Subject<'a> {
         }
     }
 
-    async fn tenants(&mut self) {
+    pub(super) async fn tenants(&mut self) {
         self.relay.settle().await;
         self.cluster.extra += ENABLED;
         self.cluster.restart(0).await;
         self.fill_pool().await;
+        // The restart is no part of the first request.
+        self.cost().await;
         self.lines(section("tenants")).await;
     }
 

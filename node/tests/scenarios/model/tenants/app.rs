@@ -49,7 +49,12 @@ impl App {
 
     /// Runs a section of the table, which must succeed. `other` has the values of `@NAME`.
     pub(crate) async fn prepare(&mut self, section: &str, other: &Values) {
-        for line in table::section(section) {
+        Box::pin(self.run(table::section(section), other)).await;
+    }
+
+    /// [`Self::prepare`] for any lines.
+    pub(crate) async fn run(&mut self, lines: Vec<Line>, other: &Values) {
+        for line in lines {
             if line.actor == OFFLINE && !self.clients.contains_key(OFFLINE) {
                 let auth = exchange::auth(OFFLINE, &self.values["domain"]);
                 let (client, _) = Box::pin(exchange::log_in(self.client_ports[0], &auth)).await;
@@ -57,7 +62,7 @@ impl App {
             }
             let request = table::expand(line.request, '@', other);
             let response = Box::pin(self.send(line.actor, &request, &Values::new())).await;
-            assert!(response.is_success(), "[{section}] {request}: {response}");
+            assert!(response.is_success(), "{request}: {response}");
             self.capture(&line, &response);
         }
         self.clients.remove(OFFLINE);

@@ -113,6 +113,8 @@ pub(crate) struct Route {
     pub(crate) method: String,
     /// The template below `/api/v1`.
     pub(crate) path: String,
+    /// The names of its parameters.
+    pub(crate) parameters: Vec<String>,
     admits_bots: bool,
 }
 
@@ -122,9 +124,12 @@ impl Route {
         let mut routes = Vec::new();
         for (path, methods) in api["paths"].as_object().unwrap() {
             for (method, operation) in methods.as_object().unwrap() {
+                let parameters = operation["parameters"].as_array().into_iter().flatten();
+                let names = parameters.filter_map(|parameter| parameter["name"].as_str());
                 routes.push(Self {
                     method: method.to_uppercase(),
                     path: path.strip_prefix("/api/v1").unwrap().to_owned(),
+                    parameters: names.map(str::to_owned).collect(),
                     admits_bots: operation["security"].to_string().contains("\"bot"),
                 });
             }

@@ -1,0 +1,233 @@
+//! A request costs what it returns or changes: on ten times the data, it may cost at most twice as much.
+//!
+//! `growth.txt` declares the requests that may cost more. The full test writes docs/reference/costs.md if
+//! `TIM_WRITE_COSTS` is set.
+
+use super::fixture::Size;
+use super::meter::{Cost, MEASURES};
+use super::sweep::{self, Plan};
+use super::{Sample, page};
+use std::collections::BTreeMap;
+use std::fmt;
+
+const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/costs.md");
+const HEADER: &str = "| Request | Statements | Rows | Buffers | Log bytes | Response bytes | Growth |\n\
+    |---|---|---|---|---|---|---|\n";
+const SIZE_FACTOR: usize = 10;
+/// The allowed growth of a constant cost, and of a linear one.
+const CONSTANT: i64 = 2;
+const LINEAR: i64 = 20;
+/// Ends the name of the row for a request with all its pages.
+const ALL_PAGES: &str = ", all pages";
+const STATEMENTS_SHOWN: usize = 3;
+
+/// The usual size fills a default page of every list.
+const SMALL: Size = Size {
+    accounts: 100,
+    messages: 128,
+    reactions: 90,
+    files: 3,
+};
+/// The large size stays below `limits.rooms_per_account_max`, and below an imported message's reactions.
+const FULL: Size = Size {
+    accounts: 900,
+    messages: 1_152,
+    reactions: 90,
+    files: 100,
+};
+
+/// Returns the keys and reasons of a section of `growth.txt`.
+fn declared(section: &str) -> Vec<(&'static str, &'static str)> {
+    let header = format!("[{section}]");
+    let lines = include_str!("growth.txt").lines();
+    let lines = lines.skip_while(|line| *line != header).skip(1);
+    let lines = lines.take_while(|line| !line.starts_with('['));
+    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.map(|line| line.split_once(" | ").unwrap()).collect()
+}
+
+/// One request at both sizes.
+struct Comparison {
+    name: String,
+    request: String,
+    usual: Cost,
+    large: Cost,
+}
+
+impl Comparison {
+    fn has_key(&self, key: &str) -> bool {
+        key == self.name || key == self.request
+    }
+
+    fn reason(&self, section: &str) -> Option<&'static str> {
+        let (_, reason) = declared(section).into_iter().find(|(key, _)| self.has_key(key))?;
+        Some(reason)
+    }
+
+    fn linear_reason(&self) -> Option<&'static str> {
+        if self.name.ends_with(ALL_PAGES) {
+            return Some("It returns the whole list.");
+        }
+        self.reason("linear")
+    }
+
+    fn is_excessive(&self) -> bool {
+        let factor = if self.linear_reason().is_some() {
+            LINEAR
+        } else {
+            CONSTANT
+        };
+        self.large.exceeds(factor, &self.usual)
+    }
+}
+
+impl fmt::Display for Comparison {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}\n    {}\n   ", self.name, self.request)?;
+        let counts = self.usual.counts.into_iter().zip(self.large.counts);
+        for ((measure, _), (usual, large)) in MEASURES.into_iter().zip(counts) {
+            write!(formatter, " {measure}: {usual} and {large}.")?;
+        }
+        for (text, buffers) in self.large.statements().into_iter().take(STATEMENTS_SHOWN) {
+            write!(formatter, "\n    {buffers:>8} buffers: {text}")?;
+        }
+        Ok(())
+    }
+}
+
+fn with_all_pages(sample: &Sample) -> Cost {
+    let mut cost = sample.cost.clone();
+    if let Some(rest) = &sample.rest {
+        cost.add(rest);
+    }
+    cost
+}
+
+fn compare(plan: Plan<'_>, usual: &[Sample], large: &[Sample]) -> Vec<Comparison> {
+    let mut comparisons = Vec::new();
+    for (usual, large) in usual.iter().zip(large) {
+        let is_scan = plan.scans.contains(&large.name.as_str());
+        if !is_scan {
+            comparisons.push(Comparison {
+                name: large.name.clone(),
+                request: large.request.clone(),
+                usual: usual.cost.clone(),
+                large: large.cost.clone(),
+            });
+        }
+        if usual.rest.is_some() || large.rest.is_some() || (is_scan && plan.is_full) {
+            comparisons.push(Comparison {
+                name: format!("{}{ALL_PAGES}", large.name),
+                request: format!("{}{ALL_PAGES}", large.request),
+                usual: with_all_pages(usual),
+                large: with_all_pages(large),
+            });
+        }
+    }
+    comparisons
+}
+
+/// Returns the requests that were neither sent nor declared.
+fn unswept(plan: Plan<'_>, samples: &[Sample]) -> Vec<String> {
+    let mut known = Vec::from_iter(samples.iter().map(|sample| sample.name.as_str()));
+    for (key, _) in declared("unswept") {
+        known.push(key);
+    }
+    if !plan.is_full {
+        known.extend(plan.scans);
+    }
+    let mut missing = page::required();
+    missing.retain(|start| !known.iter().any(|name| name.starts_with(start.as_str())));
+    missing
+}
+
+/// Returns the declarations that no request needs any more.
+fn outdated(comparisons: &[Comparison]) -> Vec<&'static str> {
+    let mut keys = Vec::new();
+    for section in ["linear", "exceptions"] {
+        for (key, _) in declared(section) {
+            let mut rows = comparisons.iter().filter(|row| row.has_key(key));
+            if !rows.any(|row| section == "linear" || row.is_excessive()) {
+                keys.push(key);
+            }
+        }
+    }
+    keys
+}
+
+/// Shows the request of each row that uses the most buffers at the large size.
+fn publish(comparisons: &[Comparison]) {
+    let mut rows = BTreeMap::<&str, &Comparison>::new();
+    for comparison in comparisons {
+        let shown = rows.entry(comparison.name.as_str()).or_insert(comparison);
+        if comparison.large.buffers() > shown.large.buffers() {
+            *shown = comparison;
+        }
+    }
+    let old = std::fs::read_to_string(PATH).unwrap();
+    let mut text = old.split_once(HEADER).unwrap().0.to_owned() + HEADER;
+    for (name, row) in rows {
+        let counts = row.usual.counts.into_iter().zip(row.large.counts);
+        let cells = Vec::from_iter(counts.map(|(usual, large)| format!("{usual} / {large}")));
+        let growth = match (row.reason("exceptions"), row.linear_reason()) {
+            (Some(reason), _) => format!("Exception. {reason}"),
+            (None, Some(reason)) => format!("Linear. {reason}"),
+            (None, None) => "Constant".to_owned(),
+        };
+        text += &format!("| {name} | {} | {growth} |\n", cells.join(" | "));
+    }
+    std::fs::write(PATH, text).unwrap();
+}
+
+async fn check(usual: Size, is_full: bool) {
+    let scans = Vec::from_iter(declared("scans").into_iter().map(|(key, _)| key));
+    let plan = Plan {
+        usual,
+        is_full,
+        scans: &scans,
+    };
+    let (usual, large) = Box::pin(sweep::measure(plan, SIZE_FACTOR)).await;
+    let comparisons = compare(plan, &usual, &large);
+    if is_full && std::env::var_os("TIM_WRITE_COSTS").is_some() {
+        publish(&comparisons);
+    }
+    let mut problems = Vec::new();
+    for (size, samples) in [("usual", &usual), ("large", &large)] {
+        for sample in samples {
+            if let Some(failure) = &sample.failure {
+                let request = &sample.request;
+                problems.push(format!(
+                    "fails at the {size} size: {request}\n    {failure:.1000}"
+                ));
+            }
+        }
+    }
+    for row in &comparisons {
+        if row.is_excessive() && row.reason("exceptions").is_none() {
+            problems.push(format!("grows with the data: {row}"));
+        }
+    }
+    for name in unswept(plan, &large) {
+        problems.push(format!("has no request in round_trips/requests.txt: {name}"));
+    }
+    // At the small sizes, some growth is within the noise.
+    if is_full {
+        for key in outdated(&comparisons) {
+            problems.push(format!("remove it from round_trips/growth.txt: {key}"));
+        }
+    }
+    let count = problems.len();
+    assert!(problems.is_empty(), "{count} problems:\n{}", problems.join("\n"));
+}
+
+#[tim_macros::scenario]
+#[ignore = "needs a database server"]
+async fn no_request_grows_with_the_data() {
+    check(SMALL, false).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "needs a database server"]
+async fn full_no_request_grows_with_ten_thousand_conversations() {
+    check(FULL, true).await;
+}
