@@ -25,6 +25,8 @@ from benchmarks.growth import growth
 from benchmarks.history import history
 from benchmarks.idle import idle
 from benchmarks.interference import QUERIES
+from benchmarks.large_data import PARTS as LARGE_PARTS
+from benchmarks.large_data import large_data
 from benchmarks.large_room import large_room
 from benchmarks.many_databases import many_databases
 from benchmarks.packed import PARTS, packed
@@ -232,6 +234,18 @@ def add_growth(add_parser: AddParser) -> None:
     part.add_argument("--concurrent-moves", nargs="+", type=positive, default=[1, 3], help="each is compared with the first")
 
 
+def add_large_data(add_parser: AddParser) -> None:
+    text = "measure requests on the largest account, room, message and tenant, on PostgreSQL"
+    flags, formatter = [build_flags(has_baseline=True)], argparse.ArgumentDefaultsHelpFormatter
+    part = add_parser("large-data", parents=flags, help=text, formatter_class=formatter)
+    part.set_defaults(part=large_data)
+    part.add_argument("--runs", type=positive, default=RUNS, help="of each measurement but the declaration and the reactions")
+    part.add_argument("--parts", nargs="+", choices=LARGE_PARTS, default=list(LARGE_PARTS), help="to measure")
+    part.add_argument("--rooms", nargs=2, type=positive, default=[1_000, 100_000], metavar="N", help="of the two accounts")
+    part.add_argument("--members", type=several, default=100_000, help="of the room")
+    part.add_argument("--reactions", type=positive, default=10_000, help="to the message")
+
+
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     add_parser = parser.add_subparsers(required=True).add_parser
@@ -240,6 +254,7 @@ def parse() -> argparse.Namespace:
     add_presence_parts(partial(add_repeated, add_parser))
     add_aged_parts(add_parser)
     add_growth(add_parser)
+    add_large_data(add_parser)
     return parser.parse_args()
 
 

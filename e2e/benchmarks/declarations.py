@@ -5,12 +5,11 @@ import itertools
 import json
 import sys
 import time
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
 from .databases import Postgres
-from .deployment import OPENER, RESPONSE_SECONDS_MAX, Shape
+from .deployment import Shape
 from .results import Rows
 from .servers import Server, local_clusters, repeat_on
 from .support import Figures
@@ -21,15 +20,7 @@ TABLES = ["account", "account_conversation", "conversation", "message", "room", 
 
 
 def put(server: Server, path: str, body: Figures) -> None:
-    headers = {"Authorization": f"Bearer {server.token_file.read_text().strip()}"}
-    url = f"{server.nodes[0].admin_url.rstrip('/')}/api/v1{path}"
-    request = urllib.request.Request(url, json.dumps(body).encode(), headers, method="PUT")
-    try:
-        with OPENER.open(request, timeout=RESPONSE_SECONDS_MAX) as response:
-            refused = json.load(response).get("refused")
-    except OSError as error:
-        sys.exit(f"PUT {path} failed: {error}")
-    if refused:
+    if refused := server.call("PUT", path, body).get("refused"):
         sys.exit(f"PUT {path} refused names: {refused[:3]}")
 
 

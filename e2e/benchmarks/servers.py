@@ -1,16 +1,19 @@
 """Starts a cluster of each build, measures them in turn, and reports the cases that fail."""
 
 import argparse
+import json
 import os
 import sys
 import time
+import urllib.error
+import urllib.request
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from .databases import Postgres
-from .deployment import NAME, Deployment, Node, Shape, deployed, install
+from .deployment import NAME, OPENER, Deployment, Node, Shape, deployed, install
 from .results import Results, Rows, repeat, row
 from .seed import Accounts, import_records
 from .statements import StatementCounter
@@ -23,6 +26,7 @@ TOKEN_FILE = f".tim/{NAME}/keys/administrator.token"
 QUIET_SHARE = 0.1
 QUIET_POLL_SECONDS = 0.3
 QUIET_POLLS_MAX = 30
+CALL_SECONDS_MAX = 300
 
 
 @dataclass
@@ -46,6 +50,20 @@ class Server:
         for records in stages:
             import_records(self.nodes[0], self.token_file.read_text().strip(), records)
         os.sync()
+
+    def call(self, method: str, path: str, body: Figures | None = None) -> Figures:
+        """Calls the admin API, and exits on an error."""
+        headers = {"Authorization": f"Bearer {self.token_file.read_text().strip()}"}
+        url = f"{self.nodes[0].admin_url.rstrip('/')}/api/v1{path}"
+        request = urllib.request.Request(url, json.dumps(body).encode() if body else None, headers, method=method)
+        try:
+            with OPENER.open(request, timeout=CALL_SECONDS_MAX) as response:
+                result: Figures = json.loads(response.read() or b"{}")
+        except urllib.error.HTTPError as error:
+            sys.exit(f"{method} {path} failed with {error.code}: {error.read().decode()}")
+        except OSError as error:
+            sys.exit(f"{method} {path} failed: {error}")
+        return result
 
     def users(self) -> Accounts:
         return Accounts("user", self.options.sessions * len(self.nodes))

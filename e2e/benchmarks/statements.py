@@ -18,6 +18,11 @@ FROM (
     WHERE dbid <> (SELECT oid FROM pg_database WHERE datname = current_database()) GROUP BY query
 ) AS statements
 """
+TOTALS = """
+SELECT jsonb_build_array(
+    coalesce(sum(rows), 0), coalesce(sum(shared_blks_hit + shared_blks_read), 0), coalesce(sum(wal_bytes), 0)
+) FROM pg_stat_statements WHERE dbid <> (SELECT oid FROM pg_database WHERE datname = current_database())
+"""
 
 
 @dataclass(frozen=True)
@@ -25,6 +30,13 @@ class Statement:
     text: str
     calls: int
     milliseconds: float
+
+
+@dataclass(frozen=True)
+class Totals:
+    rows: int
+    buffers: int
+    log_bytes: int
 
 
 @dataclass(frozen=True)
@@ -45,6 +57,10 @@ class StatementCounter:
     def read(self) -> list[Statement]:
         """Returns the statements since the reset, the most frequent first."""
         return [Statement(*fields) for fields in json.loads(self.query(STATEMENTS))]
+
+    def totals(self) -> Totals:
+        """Returns the sums over all statements since the reset."""
+        return Totals(*json.loads(self.query(TOTALS)))
 
     def calls(self) -> int:
         return sum(each.calls for each in self.read())
