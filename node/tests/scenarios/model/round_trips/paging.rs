@@ -32,7 +32,10 @@ pub(super) fn next(line: &Line, values: &Values, response: &Frames) -> Option<St
         return None;
     }
     if target != "history" {
-        return Some(with_field("token", response.field("/token")?));
+        let token = response
+            .field("/tokenHandle")
+            .or_else(|| response.field("/token"));
+        return Some(with_field("token", token?));
     }
     let messages = response.field("/messages")?;
     let last = messages.as_array()?.last()?["message"]["mid"].clone();

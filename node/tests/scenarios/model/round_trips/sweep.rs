@@ -78,6 +78,7 @@ async fn measure_at(
     Box::pin(subject.warm_up()).await;
     // The first message makes a room's home load its members.
     subject.app.run(section("sends"), &Values::new()).await;
+    subject.app.run(section("warm"), &Values::new()).await;
     pause(&mut subject).await;
     let tables = ["sends", "large", "requests"].into_iter().flat_map(section);
     for line in tables.chain(super::probes()).chain(section("last")) {
@@ -132,7 +133,8 @@ async fn logins(subject: &mut Subject<'_>) {
         domain: Some(DOMAIN.to_owned()),
         ..messenger_auth("me", Some("tablet"))
     };
-    let (client, _) = Box::pin(exchange::log_in(port, &phone)).await;
+    let (mut client, _) = Box::pin(exchange::log_in(port, &phone)).await;
+    client.call(request(op::CONVERSATIONS)).await;
     client.close().await;
     pause(subject).await;
     for (device, auth) in [("known", phone), ("new", tablet)] {
@@ -157,8 +159,10 @@ async fn send(subject: &mut Subject<'_>, plan: Plan<'_>, line: &Line) {
     let first = subject.line(line, name).await;
     let (sample, earlier) = subject.samples.split_last().unwrap();
     let is_repeat = earlier.iter().any(|other| other.request == sample.request);
+    // Each of these pages would repeat the whole token, so requests.txt pages the list with short ones.
+    let has_whole_tokens = line.request.ends_with("conversations {}");
     // A request without a session has the same later pages as one with a session.
-    if !is_too_slow && !is_repeat && line.actor != "fetch" {
+    if !is_too_slow && !is_repeat && !has_whole_tokens && line.actor != "fetch" {
         Box::pin(follow(subject, line, first)).await;
     }
 }
