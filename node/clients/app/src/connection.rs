@@ -30,8 +30,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::deliveries::Exchange;
-use crate::state::{Shared, State};
-use crate::{Config, ConversationId, Error, Event, ItemState, Options, Result, Status};
+use crate::state::{Live, Shared, State};
+use crate::{Config, ConversationId, Error, Event, Options, Result, Status};
 
 pub(crate) const ENCODING: Encoding = Encoding::Thrift;
 const BACKOFF_MIN: Duration = Duration::from_millis(200);
@@ -354,30 +354,45 @@ impl Link {
     }
 }
 
+/// Returns the peers of the direct conversations.
+fn accounts(ids: Vec<ConversationId>) -> Vec<String> {
+    let peers = ids.into_iter().filter_map(|id| match id {
+        ConversationId::Direct { account } => Some(account),
+        _ => None,
+    });
+    peers.collect()
+}
+
 fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
     let mut jobs = Vec::new();
-    for (id, live) in &state.live {
-        if live.are_pins_stale && live.pins.is_some() && live.spans().next().is_some() {
+    let is_open = |live: &Live| live.spans().next().is_some();
+    state.opened.retain(|id| state.live.get(id).is_some_and(is_open));
+    for id in &state.opened {
+        let live = state.live.get(id);
+        if live.is_some_and(|live| live.are_pins_stale && live.pins.is_some()) {
             jobs.push((id.clone(), Job::Pins));
         }
         if state.shown_gap(id)?.is_some() {
             jobs.push((id.clone(), Job::Verify));
         }
     }
-    for (id, local) in &state.local {
-        if (local.timeline.unsent.iter()).any(|unsent| unsent.item.state == ItemState::Sending) {
+    for id in state.busy.current(&state.local) {
+        let Some(local) = state.local.get(&id) else {
+            continue;
+        };
+        let listed = local.listed.as_ref();
+        if local.is_sending() {
             jobs.push((id.clone(), Job::Send));
         }
-        if local
-            .listed
-            .as_ref()
-            .is_some_and(|listed| listed.unsent_read_mid.is_some())
-        {
+        if listed.is_some_and(|listed| listed.unsent_read_mid.is_some()) {
             jobs.push((id.clone(), Job::MarkRead));
         }
-        if local.listed.as_ref().is_some_and(|listed| listed.must_reload) {
-            jobs.push((id.clone(), Job::Reload));
+        if listed.is_some_and(|listed| listed.must_reload) {
+            jobs.push((id, Job::Reload));
         }
     }
     Ok(jobs)
 }
+
+#[cfg(test)]
+mod tests;

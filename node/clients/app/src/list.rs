@@ -1,12 +1,12 @@
 //! The conversation list as a snapshot and changes.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::diff::{Step, diff};
-use crate::state::{Local, Shared, State};
+use crate::state::{Local, Shared, State, Version};
 use crate::timeline_state::Action;
 use crate::{Contact, Conversation, ConversationId, ListChange, Result, convert};
 
@@ -14,35 +14,34 @@ use crate::{Contact, Conversation, ConversationId, ListChange, Result, convert};
 #[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct ConversationList {
     shared: Arc<Shared>,
-    shown: Mutex<Vec<Conversation>>,
+    shown: Mutex<Shown>,
 }
 
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
 impl ConversationList {
     /// Returns the stored list, which later changes refer to.
     pub async fn snapshot(&self) -> Result<Vec<Conversation>> {
-        let list = self.shared.with(entries).await?;
-        self.shown.lock().clone_from(&list);
-        Ok(list)
+        let changed = self.changed().await?;
+        let mut shown = self.shown.lock();
+        shown.update(changed);
+        Ok(shown
+            .ranked
+            .iter()
+            .map(|entry| Conversation::clone(entry))
+            .collect())
     }
 
     /// Waits for the changes since the last result of this handle, which starts as an empty list. It is
     /// cancel safe.
     pub async fn next(&self) -> Result<Vec<ListChange>> {
-        let mut changed = self.shared.list_changed.subscribe();
+        let mut signal = self.shared.list_changed.subscribe();
         loop {
-            let list = self.shared.with(entries).await?;
-            let old = std::mem::replace(&mut *self.shown.lock(), list.clone());
-            let steps = diff(&old, &list, |conversation| &conversation.id);
-            if !steps.is_empty() {
-                let changes = steps.into_iter().map(|step| match step {
-                    Step::Insert(index, conversation) => ListChange::Insert { index, conversation },
-                    Step::Update(index, conversation) => ListChange::Update { index, conversation },
-                    Step::Remove(index) => ListChange::Remove { index },
-                });
-                return Ok(changes.collect());
+            let changed = self.changed().await?;
+            let changes = self.shown.lock().update(changed);
+            if !changes.is_empty() {
+                return Ok(changes);
             }
-            let _ = changed.changed().await;
+            let _ = signal.changed().await;
         }
     }
 }
@@ -52,19 +51,101 @@ impl ConversationList {
         let shown = Mutex::default();
         Self { shared, shown }
     }
+
+    /// Changes nothing, because its caller may be cancelled.
+    async fn changed(&self) -> Result<Changed> {
+        let seen = self.shown.lock().version;
+        let read = move |state: &mut State| {
+            let mut changed = Changed {
+                version: state.local.version(),
+                entries: Vec::new(),
+                removed: Vec::new(),
+            };
+            for (id, local) in state.local.changed_since(seen) {
+                // A draft or an unsent message keeps a conversation in the list.
+                if local.listed.is_some() || local.has_own_content() {
+                    changed.entries.push(entry(state, id, local));
+                } else {
+                    changed.removed.push(id.clone());
+                }
+            }
+            // In this order, an empty list grows only at its end.
+            changed.entries.sort_by(|one, other| rank(one).cmp(&rank(other)));
+            Ok(changed)
+        };
+        self.shared.with(read).await
+    }
 }
 
-/// Includes the conversations that have only a draft or unsent messages.
-fn entries(state: &mut State) -> Result<Vec<Conversation>> {
-    let shown = state
-        .local
-        .iter()
-        .filter(|(_, local)| local.listed.is_some() || local.has_own_content());
-    let entries = shown.map(|(id, local)| entry(state, id, local));
-    let mut list: Vec<Conversation> = entries.collect();
-    let rank = |entry: &Conversation| Reverse((entry.is_pinned, entry.timestamp));
-    list.sort_by(|one, other| (rank(one), &one.id).cmp(&(rank(other), &other.id)));
-    Ok(list)
+/// The conversations that may differ from a handle's, as they are at `version`.
+struct Changed {
+    version: Version,
+    entries: Vec<Conversation>,
+    removed: Vec<ConversationId>,
+}
+
+/// The list as a handle has last returned it.
+#[derive(Default)]
+struct Shown {
+    version: Version,
+    ranked: Vec<Arc<Conversation>>,
+    by_id: HashMap<ConversationId, Arc<Conversation>>,
+}
+
+impl Shown {
+    /// Returns the steps from the old list to the new one. An entry that has moved is removed and inserted.
+    fn update(&mut self, changed: Changed) -> Vec<ListChange> {
+        let mut steps = Vec::new();
+        // A concurrent call has applied a later state.
+        if changed.version < self.version {
+            return steps;
+        }
+        self.version = changed.version;
+        for id in &changed.removed {
+            if let Some(index) = self.remove(id) {
+                steps.push(ListChange::Remove { index });
+            }
+        }
+        for conversation in changed.entries {
+            let old = self.by_id.get(&conversation.id);
+            if old.is_some_and(|old| **old == conversation) {
+                continue;
+            }
+            let old_index = self.remove(&conversation.id);
+            let index = self.insert(Arc::new(conversation.clone()));
+            if old_index == Some(index) {
+                steps.push(ListChange::Update { index, conversation });
+                continue;
+            }
+            if let Some(index) = old_index {
+                steps.push(ListChange::Remove { index });
+            }
+            steps.push(ListChange::Insert { index, conversation });
+        }
+        steps
+    }
+
+    fn position(&self, entry: &Conversation) -> usize {
+        self.ranked.partition_point(|other| rank(other) < rank(entry))
+    }
+
+    fn remove(&mut self, id: &ConversationId) -> Option<u32> {
+        let old = self.by_id.remove(id)?;
+        let index = self.position(&old);
+        self.ranked.remove(index);
+        Some(index as u32)
+    }
+
+    fn insert(&mut self, entry: Arc<Conversation>) -> u32 {
+        let index = self.position(&entry);
+        self.by_id.insert(entry.id.clone(), Arc::clone(&entry));
+        self.ranked.insert(index, entry);
+        index as u32
+    }
+}
+
+fn rank(entry: &Conversation) -> (Reverse<(bool, i64)>, &ConversationId) {
+    (Reverse((entry.is_pinned, entry.timestamp)), &entry.id)
 }
 
 fn entry(state: &State, id: &ConversationId, local: &Local) -> Conversation {
@@ -96,5 +177,55 @@ fn entry(state: &State, id: &ConversationId, local: &Local) -> Conversation {
         unsent: unsent.len() as u32,
         is_unlisted: listed.is_none(),
         ..entry
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn steps_keep_a_copy_equal_to_the_sorted_list() {
+        let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+        let mut shown = Shown::default();
+        let mut model = HashMap::new();
+        let mut copy = Vec::new();
+        for _ in 0..500 {
+            let mut changed = Changed {
+                version: Version::default(),
+                entries: Vec::new(),
+                removed: Vec::new(),
+            };
+            for number in 0..8 {
+                let room = format!("room{number}");
+                let id = ConversationId::Room { room };
+                let entry = Conversation {
+                    id: id.clone(),
+                    is_pinned: random.random_ratio(1, 4),
+                    timestamp: random.random_range(0..3),
+                    unread: random.random_range(0..2),
+                    ..Conversation::default()
+                };
+                if random.random_ratio(1, 4) {
+                    model.insert(id, entry.clone());
+                    changed.entries.push(entry);
+                } else if random.random_ratio(1, 8) {
+                    model.remove(&id);
+                    changed.removed.push(id);
+                }
+            }
+            for step in shown.update(changed) {
+                match step {
+                    ListChange::Insert { index, conversation } => copy.insert(index as usize, conversation),
+                    ListChange::Update { index, conversation } => copy[index as usize] = conversation,
+                    ListChange::Remove { index } => drop(copy.remove(index as usize)),
+                }
+            }
+            let mut sorted: Vec<Conversation> = model.values().cloned().collect();
+            sorted.sort_by(|one, other| rank(one).cmp(&rank(other)));
+            assert_eq!(copy, sorted);
+        }
     }
 }

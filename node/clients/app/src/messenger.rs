@@ -55,7 +55,7 @@ pub async fn repair_store(config: Config) -> Result<Repair> {
 /// One account on this device. Dropping it ends the connection, and closing it first also waits for that.
 #[cfg_attr(feature = "uniffi", derive(uniffi::Object))]
 pub struct Messenger {
-    core: Arc<Core>,
+    pub(crate) core: Arc<Core>,
     /// The task that keeps the connection, if there is one. The lock orders logins, suspensions and fetches.
     task: Arc<Mutex<JoinSet<()>>>,
     events: Mutex<broadcast::Receiver<Event>>,

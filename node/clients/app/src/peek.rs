@@ -47,7 +47,7 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
         let server = server::at(&config.server, &config)?;
         Ok::<_, Error>((server, device, state.account, keys, state.local))
     };
-    let (mut server, device, account, keys, mut local) = spawn_blocking(load).await??;
+    let (mut server, device, account, keys, local) = spawn_blocking(load).await??;
     if options.failover {
         server::add_data_centers(&mut server, &account.data_centers);
     }
@@ -62,8 +62,8 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
         };
         let mut conversation = convert::conversation(chat.clone().into(), &entry);
         let stored = local
-            .remove(&conversation.id)
-            .and_then(|local| local.listed)
+            .get(&conversation.id)
+            .and_then(|local| local.listed.clone())
             .unwrap_or_default()
             .conversation;
         let newest =

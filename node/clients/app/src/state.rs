@@ -1,11 +1,13 @@
 //! The state that all handles and tasks share. It changes only in transactions, which reach the store or
 //! leave no trace.
 
+mod conversations;
 pub(crate) mod events;
 mod reads;
 mod shared;
+mod sync_token;
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
 use std::sync::atomic::AtomicU8;
 use std::sync::{Arc, Weak};
@@ -14,7 +16,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use self::conversations::Conversations;
+pub(crate) use self::conversations::{Subset, Version};
 pub(crate) use self::shared::Shared;
+use self::sync_token::SyncToken;
 use crate::messenger::sign_on::{PendingSignOn, ProviderSession};
 use crate::store::files::LocalFile;
 use crate::store::{Kind, Scope, Store, StoredMessages};
@@ -115,6 +120,11 @@ impl Local {
         !self.timeline.unsent.is_empty() || !self.draft.is_empty()
     }
 
+    pub(crate) fn is_sending(&self) -> bool {
+        let mut queue = self.timeline.unsent.iter();
+        queue.any(|unsent| unsent.item.state == ItemState::Sending)
+    }
+
     pub(crate) fn unlist(&mut self) {
         if let Some(listed) = self
             .listed
@@ -173,8 +183,18 @@ impl Live {
 pub(crate) struct State {
     pub(crate) store: Store,
     pub(crate) account: Account,
-    pub(crate) local: HashMap<ConversationId, Local>,
+    pub(crate) local: Conversations,
     pub(crate) live: HashMap<ConversationId, Live>,
+    /// The conversations that may have an open timeline.
+    pub(crate) opened: BTreeSet<ConversationId>,
+    /// The conversations that have something to send, or stored messages to reload.
+    pub(crate) busy: Subset,
+    /// The listed conversations whose entry or preview the server has not confirmed.
+    pub(crate) unconfirmed: Subset,
+    /// The direct conversations whose title is outdated.
+    pub(crate) untitled: Subset,
+    /// It covers exactly the stored entries of the list, because both change in one transaction.
+    sync_token: Arc<SyncToken>,
     pub(crate) receipts_on_demand: bool,
     pub(crate) options: Options,
     /// The status texts of the accounts that are online, and the own one.
@@ -198,12 +218,20 @@ pub(crate) struct State {
     pub(crate) is_list_stale: bool,
 }
 
+/// What the state keeps of the store.
+#[derive(Default)]
+struct Stored {
+    account: Account,
+    local: HashMap<ConversationId, Local>,
+    sync_token: SyncToken,
+}
+
 impl State {
     pub(crate) fn open(path: &Path, key: &[u8]) -> Result<Self> {
         Self::load(Store::open(path, key)?)
     }
 
-    fn read(store: &Store) -> Result<(Account, HashMap<ConversationId, Local>)> {
+    fn read(store: &Store) -> Result<Stored> {
         let mut local = HashMap::<_, Local>::new();
         for listed in store.all::<Listed>(Kind::Conversation)? {
             let entry = local.entry(listed.conversation.id.clone()).or_default();
@@ -220,18 +248,26 @@ impl State {
         for (id, notes) in store.all(Kind::Notes)? {
             local.entry(id).or_default().notes = notes;
         }
-        Ok((
-            store.get(Kind::Account, Scope::default())?.unwrap_or_default(),
+        Ok(Stored {
+            account: store.get(Kind::Account, Scope::default())?.unwrap_or_default(),
             local,
-        ))
+            sync_token: SyncToken::read(store)?,
+        })
     }
 
     pub(crate) fn load(mut store: Store) -> Result<Self> {
-        let (account, local) = store.read_if_changed(Self::read)?.unwrap_or_default();
+        let stored = store.read_if_changed(Self::read)?.unwrap_or_default();
+        let mut local = Conversations::default();
+        local.replace(stored.local);
         Ok(Self {
-            account,
+            account: stored.account,
             store,
             local,
+            opened: BTreeSet::new(),
+            busy: Subset::new(is_busy),
+            unconfirmed: Subset::new(is_unconfirmed),
+            untitled: Subset::new(is_untitled),
+            sync_token: Arc::new(stored.sync_token),
             options: Options::default(),
             presence: HashMap::new(),
             own_presence: None,
@@ -252,7 +288,10 @@ impl State {
     /// Reads what another messenger has written while this one was suspended.
     fn refresh(&mut self) -> Result<()> {
         if let Some(stored) = self.store.read_if_changed(Self::read)? {
-            (self.account, self.local) = stored;
+            self.account = stored.account;
+            self.sync_token = Arc::new(stored.sync_token);
+            self.local.change_all(|local| *local = Local::default());
+            self.local.replace(stored.local);
             self.distrust_all();
             self.events_stored.send_replace(());
         }
@@ -268,8 +307,18 @@ impl State {
         self.refresh().inspect_err(|_| self.store.unlock())
     }
 
+    pub(crate) fn sync_token(&self) -> Option<String> {
+        self.sync_token.text()
+    }
+
+    /// Stores the token in the open transaction. An empty one makes the next sync return all entries.
+    pub(crate) fn set_sync_token(&mut self, text: &str) -> Result<()> {
+        self.sync_token = Arc::new(self.sync_token.write(&self.store, text)?);
+        Ok(())
+    }
+
     fn delete_orphans(&self) {
-        let queued = self.local.values().flat_map(|local| &local.timeline.unsent);
+        let queued = self.local.all().flat_map(|(_, local)| &local.timeline.unsent);
         if let Err(error) = self
             .store
             .delete_orphans(queued.filter_map(|unsent| unsent.file.as_ref()))
@@ -298,7 +347,7 @@ impl State {
 
     /// Returns a conversation to change in the open transaction.
     pub(crate) fn edit(&mut self, id: &ConversationId) -> Result<&mut Local> {
-        let local = self.local.entry(id.clone()).or_default();
+        let local = self.local.touch(id);
         if local.announced.is_none() {
             let newest = messages(&self.store, id).range(1..=END, 1)?.pop();
             local.timeline.newest = newest.and_then(|item| item.mid).unwrap_or(0);
@@ -312,7 +361,7 @@ impl State {
     /// Applies an input to a conversation's timeline, and keeps its preview equal to the stored message.
     pub(crate) fn apply(&mut self, id: &ConversationId, input: Input) -> Result<()> {
         self.edit(id)?;
-        let local = self.local.entry(id.clone()).or_default();
+        let local = self.local.touch(id);
         let mut stored = messages(&self.store, id);
         if let Some(live) = self.live.get_mut(id) {
             live.update_pins(&input);
@@ -458,7 +507,7 @@ impl State {
 
     /// Discards what the server assigns again after a rewind.
     pub(crate) fn rewind(&mut self) -> Result<()> {
-        self.store.clear(Kind::SyncToken)?;
+        self.set_sync_token("")?;
         for id in self.server_conversations() {
             let local = self.edit(&id)?;
             local.unlist();
@@ -490,9 +539,7 @@ impl State {
     /// Like [`Self::verify_again`] after a disconnect, which also ends the streamed messages. It needs no
     /// store.
     pub(crate) fn distrust_all(&mut self) {
-        for local in self.local.values_mut() {
-            local.timeline.disconnected();
-        }
+        self.local.change_all(|local| local.timeline.disconnected());
         for live in self.live.values_mut() {
             live.are_pins_stale = true;
             live.changed.send_replace(());
@@ -502,15 +549,15 @@ impl State {
     }
 
     pub(crate) fn server_conversations(&self) -> Vec<ConversationId> {
-        let ids = self.local.keys().filter(|id| **id != ConversationId::System);
-        ids.cloned().collect()
+        let ids = self.local.all().map(|(id, _)| id);
+        ids.filter(|id| **id != ConversationId::System).cloned().collect()
     }
 
     /// Writes what the transaction has changed in memory. Returns whether the list has changed.
     fn persist(&mut self) -> Result<bool> {
         let mut has_list_changed = false;
         for (id, old) in &self.undo {
-            let new = self.local.entry(id.clone()).or_default();
+            let new = self.local.touch(id);
             let scope = self.store.scope(id);
             report_failures(
                 id,
@@ -562,6 +609,22 @@ pub(crate) struct Window {
     pub(crate) items: Vec<Item>,
     pub(crate) has_older: bool,
     pub(crate) gap_end: Option<i64>,
+}
+
+fn is_busy(_: &ConversationId, local: &Local) -> bool {
+    let listed = local.listed.as_ref();
+    local.is_sending() || listed.is_some_and(|listed| listed.unsent_read_mid.is_some() || listed.must_reload)
+}
+
+fn is_unconfirmed(id: &ConversationId, local: &Local) -> bool {
+    let listed = local.listed.as_ref();
+    *id != ConversationId::System
+        && listed.is_some_and(|listed| listed.key.is_empty() || listed.is_preview_predicted)
+}
+
+fn is_untitled(id: &ConversationId, local: &Local) -> bool {
+    matches!(id, ConversationId::Direct { .. })
+        && local.listed.as_ref().is_some_and(|listed| !listed.has_title)
 }
 
 fn is_mention(item: &Item, me: &str) -> bool {

@@ -116,6 +116,8 @@ pub(crate) struct Store {
     data_version: Option<i64>,
     /// Set once a file may have lost the row that refers to it.
     pub(crate) has_orphans: Cell<bool>,
+    #[cfg(test)]
+    pub(crate) bytes_written: Cell<usize>,
 }
 
 impl Store {
@@ -159,6 +161,8 @@ impl Store {
             lock,
             data_version: None,
             has_orphans: Cell::new(true),
+            #[cfg(test)]
+            bytes_written: Cell::new(0),
         }
     }
 
@@ -230,6 +234,8 @@ impl Store {
         let context = context(kind as u8, scope, number);
         let nonce = self.keys.values.seal_in_place_append_tag(context, &mut value);
         value.extend(nonce.map_err(Error::invalid)?.as_ref());
+        #[cfg(test)]
+        self.bytes_written.update(|count| count + value.len());
         let sql = format!("REPLACE INTO {} VALUES (?, ?, ?, ?)", kind.table());
         let mut statement = self.database.prepare_cached(&sql)?;
         statement.execute(params![kind as u8, scope.0, number, value])?;
@@ -242,14 +248,6 @@ impl Store {
         let mut statement = self.database.prepare_cached(&sql)?;
         statement.execute(params![kind as u8, scope.0, numbers.start(), numbers.end()])?;
         Ok(())
-    }
-
-    pub(crate) fn clear(&self, kind: Kind) -> Result<()> {
-        self.execute(&format!(
-            "DELETE FROM {} WHERE kind = {}",
-            kind.table(),
-            kind as u8
-        ))
     }
 
     pub(crate) fn get<T: DeserializeOwned>(&self, kind: Kind, scope: Scope) -> Result<Option<T>> {

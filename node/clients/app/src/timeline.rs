@@ -188,7 +188,7 @@ impl Timeline {
         let id = self.id.clone();
         self.core
             .shared
-            .with(move |state| Ok(state.local.entry(id).or_default().draft.clone()))
+            .with(move |state| Ok(state.local.touch(&id).draft.clone()))
             .await
     }
 
@@ -205,7 +205,7 @@ impl Timeline {
     /// Returns the `mid` that the draft replies to. A rewind removes it.
     pub async fn draft_reply_to(&self) -> Result<Option<i64>> {
         let id = self.id.clone();
-        let load = move |state: &mut State| Ok(state.local.entry(id).or_default().notes.draft_reply_to);
+        let load = move |state: &mut State| Ok(state.local.touch(&id).notes.draft_reply_to);
         self.core.shared.with(load).await
     }
 
@@ -238,6 +238,7 @@ impl Timeline {
         let name = id.clone();
         let handle = Arc::downgrade(&window);
         let register = |state: &mut State| {
+            state.opened.insert(name.clone());
             let live = state.live.entry(name).or_default();
             live.windows.retain(|window| window.strong_count() > 0);
             live.windows.push(handle);
@@ -300,7 +301,7 @@ impl Timeline {
 
 fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineSnapshot, Option<Instant>)> {
     let window = state.window(id, span)?;
-    let local = state.local.entry(id.clone()).or_default();
+    let local = state.local.touch(id);
     let live = state.live.entry(id.clone()).or_default();
     live.typing.retain(|_, until| *until > Instant::now());
     let mut receipts = live.receipts.clone();

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Link;
 use crate::state::{Listed, Shared, State};
-use crate::store::{Kind, Scope};
+use crate::store::Kind;
 use crate::timeline_state::{END, Input, Messages as _};
 use crate::{ConversationId, Error, Result, convert};
 
@@ -140,16 +140,16 @@ impl Link {
 
 /// Returns the token for the next request. No page is in flight, so none can restore a token that this
 /// discards.
-async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
+pub(super) async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
     if shared.with(|state| Ok(state.must_reload_list)).await? {
         shared.write(reload_list).await?;
     }
     let load = |state: &mut State| {
         state.predicted_since_sync.clear();
-        let mut expected = state.server_conversations();
+        let mut expected = state.unconfirmed.current(&state.local);
         expected.retain(|id| has_predicted_preview(state, id));
         state.expected_in_sync = expected;
-        state.store.get(Kind::SyncToken, Scope::default())
+        Ok(state.sync_token())
     };
     shared.with(load).await
 }
@@ -157,7 +157,7 @@ async fn next_token(shared: &Arc<Shared>) -> Result<Option<String>> {
 /// A sync with a token omits unchanged entries, so it cannot correct a wrong prediction.
 /// The entries stay visible, and the last page removes those that have not received a key again.
 fn reload_list(state: &mut State) -> Result<()> {
-    state.store.clear(Kind::SyncToken)?;
+    state.set_sync_token("")?;
     for id in state.server_conversations() {
         if let Some(listed) = &mut state.edit(&id)?.listed {
             listed.key.clear();
@@ -170,7 +170,7 @@ fn reload_list(state: &mut State) -> Result<()> {
 
 /// Starts over after the server has refused the token.
 fn discard_list(state: &mut State) -> Result<()> {
-    state.store.clear(Kind::SyncToken)?;
+    state.set_sync_token("")?;
     state
         .server_conversations()
         .iter()
@@ -194,16 +194,14 @@ fn has_predicted_preview(state: &State, id: &ConversationId) -> bool {
     listed.is_some_and(|listed| listed.is_preview_predicted && !listed.key.is_empty())
 }
 
-fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
+pub(super) fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
     let is_complete = page.more != Some(true) && page.partial != Some(true);
     let removed: HashSet<String> = page.removed.into_iter().flatten().collect();
-    for id in state
-        .server_conversations()
-        .iter()
-        .filter(|_| !removed.is_empty())
-    {
-        if key(state, id).is_some_and(|key| removed.contains(key)) {
-            unlist(state, id)?;
+    if !removed.is_empty() {
+        for id in state.server_conversations() {
+            if key(state, &id).is_some_and(|key| removed.contains(key)) {
+                unlist(state, &id)?;
+            }
         }
     }
     for entry in page.conversations.iter().flatten() {
@@ -212,9 +210,11 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
         }
     }
     // The server reports no removal of a conversation that it has never listed to this device.
-    for id in state.server_conversations().iter().filter(|_| is_complete) {
-        if key(state, id) == Some("") && !state.predicted_since_sync.contains(id) {
-            unlist(state, id)?;
+    if is_complete {
+        for id in state.unconfirmed.current(&state.local) {
+            if key(state, &id) == Some("") && !state.predicted_since_sync.contains(&id) {
+                unlist(state, &id)?;
+            }
         }
     }
     // An omitted entry is unchanged on the server, so its prediction is wrong. A rewind has its own reload.
@@ -226,13 +226,7 @@ fn apply_page(state: &mut State, page: TimResponse) -> Result<()> {
         state.must_reload_list = true;
         state.is_list_stale = true;
     }
-    let known: Option<String> = state.store.get(Kind::SyncToken, Scope::default())?;
-    match page.token {
-        Some(token) if known.as_ref() != Some(&token) => {
-            state.store.put(Kind::SyncToken, Scope::default(), 0, &token)
-        }
-        _ => Ok(()),
-    }
+    page.token.map_or(Ok(()), |token| state.set_sync_token(&token))
 }
 
 fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) -> Result<()> {
@@ -361,7 +355,7 @@ mod tests {
         let token = next_token(&shared).await.unwrap();
         let sync = move |state: &mut State| {
             apply_page(state, unchanged_list(token.as_deref()))?;
-            let listed = state.local.values().filter_map(|local| local.listed.as_ref());
+            let listed = state.local.all().filter_map(|(_, local)| local.listed.as_ref());
             Ok(Vec::from_iter(listed.map(|it| {
                 (it.conversation.unread, it.conversation.preview.is_some())
             })))
@@ -393,7 +387,14 @@ mod tests {
 
     /// Returns the preview's `mid` and the timestamp.
     fn shown(state: &State) -> (Option<i64>, i64) {
-        let entry = &state.local[&kept()].listed.as_ref().unwrap().conversation;
+        let entry = &state
+            .local
+            .get(&kept())
+            .unwrap()
+            .listed
+            .as_ref()
+            .unwrap()
+            .conversation;
         (entry.preview.as_ref().and_then(|it| it.mid), entry.timestamp)
     }
 

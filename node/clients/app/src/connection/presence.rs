@@ -1,12 +1,11 @@
 //! Exchanges presence with friends. The server announces only that it has gone offline.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
 use tim_client::wire::TimPresence;
 
-use super::Link;
-use crate::state::{Local, State};
+use super::{Link, accounts};
+use crate::state::{Local, State, Subset};
 use crate::{Contact, ConversationId, Result};
 
 /// The values of `subStatus`.
@@ -20,21 +19,29 @@ impl Link {
     /// Notifies all friends, and then each new one, whose request may have preceded the list's change.
     pub(super) async fn announce_presence(self: Arc<Self>) -> Result<()> {
         let mut changed = self.shared.list_changed.subscribe();
-        let mut known = self.shared.with(friends).await?;
+        let (mut friends, _) = self.new_friends(Subset::new(is_friend)).await?;
         let request = self
             .shared
             .with(|state| Ok(state.options.presence.then_some(REQUEST)))
             .await?;
         self.send_presence(request, None).await?;
         while changed.changed().await.is_ok() {
-            let current = self.shared.with(friends).await?;
-            let added: Vec<String> = current.difference(&known).cloned().collect();
+            let (current, added) = self.new_friends(friends).await?;
             for accounts in added.chunks(RECIPIENTS_MAX) {
                 self.send_presence(request, Some(accounts.to_vec())).await?;
             }
-            known = current;
+            friends = current;
         }
         Ok(())
+    }
+
+    /// Updates `friends`, and returns it with the accounts that have joined it.
+    async fn new_friends(&self, mut friends: Subset) -> Result<(Subset, Vec<String>)> {
+        let update = move |state: &mut State| {
+            let added = accounts(friends.update(&state.local));
+            Ok((friends, added))
+        };
+        self.shared.with(update).await
     }
 
     /// Notes a friend's presence, and responds to its request. Any account can send one, and must not learn
@@ -48,7 +55,7 @@ impl Link {
             let id = ConversationId::Direct {
                 account: account.clone(),
             };
-            let is_allowed = state.local.get(&id).is_some_and(is_friend);
+            let is_allowed = state.local.get(&id).is_some_and(|local| is_friend(&id, local));
             if is_allowed && state.options.presence {
                 let mut status = presence.status.unwrap_or_default();
                 status.truncate(status.floor_char_boundary(STATUS_BYTES_MAX));
@@ -56,6 +63,7 @@ impl Link {
                     Some(true) => state.presence.remove(&account),
                     _ => state.presence.insert(account, status),
                 };
+                state.local.touch(&id);
                 state.list_changed.send_replace(());
             }
             Ok(is_allowed)
@@ -86,14 +94,6 @@ impl Link {
     }
 }
 
-fn is_friend(local: &Local) -> bool {
+fn is_friend(_: &ConversationId, local: &Local) -> bool {
     (local.listed.as_ref()).is_some_and(|listed| listed.conversation.contact == Contact::Friend)
-}
-
-fn friends(state: &mut State) -> Result<HashSet<String>> {
-    let friends = state.local.iter().filter_map(|(id, local)| match id {
-        ConversationId::Direct { account } if is_friend(local) => Some(account.clone()),
-        _ => None,
-    });
-    Ok(friends.collect())
 }

@@ -6,7 +6,7 @@ use tim_client::Event;
 use tim_client::wire::TimUserBean;
 use tim_client::wire::extension::profile::{DEACTIVATED, DECLARED_NAME, HANDLE};
 
-use super::{Link, retry};
+use super::{Link, accounts, retry};
 use crate::state::State;
 use crate::store::Kind;
 use crate::{ConversationId, Profile, Result, convert};
@@ -24,16 +24,17 @@ impl Link {
 
     /// Loads the profiles of the conversations that have a title, or of those that lack one.
     pub(super) async fn load_titles(self: &Arc<Self>, has_title: bool) -> Result<()> {
-        let accounts = move |state: &mut State| {
-            let accounts = state.local.iter().filter_map(|(id, local)| match id {
-                ConversationId::Direct { account } if local.listed.as_ref()?.has_title == has_title => {
-                    Some(account.clone())
-                }
-                _ => None,
-            });
-            Ok(accounts.collect::<Vec<_>>())
+        let find = move |state: &mut State| {
+            if !has_title {
+                return Ok(state.untitled.current(&state.local));
+            }
+            let all = state.local.all();
+            let titled =
+                all.filter(|(_, local)| local.listed.as_ref().is_some_and(|listed| listed.has_title));
+            Ok(titled.map(|(id, _)| id.clone()).collect())
         };
-        self.load_profiles(&self.shared.with(accounts).await?).await
+        let ids: Vec<ConversationId> = self.shared.with(find).await?;
+        self.load_profiles(&accounts(ids)).await
     }
 
     /// Fetches and stores profiles. An account that does not exist gets an empty one.
@@ -88,7 +89,7 @@ fn store_profile(state: &mut State, profile: Profile) -> Result<()> {
     let id = ConversationId::Direct {
         account: profile.account,
     };
-    if state.local.contains_key(&id)
+    if state.local.get(&id).is_some()
         && let Some(listed) = &mut state.edit(&id)?.listed
     {
         listed.conversation.title = profile.name;

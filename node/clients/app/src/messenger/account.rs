@@ -200,8 +200,8 @@ impl Messenger {
             if !discard_unsent
                 && state
                     .local
-                    .values()
-                    .any(|local| !local.timeline.unsent.is_empty())
+                    .all()
+                    .any(|(_, local)| !local.timeline.unsent.is_empty())
             {
                 return Err(Error::invalid(
                     "there are unsent messages; wait for them, or set discard_unsent",

@@ -47,7 +47,7 @@ impl Messenger {
         let search = move |state: &mut State| {
             let ids = match &conversation {
                 Some(id) => vec![id],
-                None => state.local.keys().collect(),
+                None => state.local.all().map(|(id, _)| id).collect(),
             };
             let mut found = Vec::new();
             for Reverse((_, mid, id)) in newest(state, &ids, &text, offset.saturating_add(limit) as usize)?

@@ -91,6 +91,7 @@ impl Shared {
 
     fn transact<T>(&self, state: &mut State, work: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
         let account = state.account.clone();
+        let sync_token = Arc::clone(&state.sync_token);
         let result = state.store.execute("BEGIN").and_then(|()| {
             let value = work(state)?;
             let has_list_changed = state.persist()?;
@@ -111,8 +112,9 @@ impl Shared {
             Err(error) => {
                 // SQLite has already rolled back after some errors.
                 let _ = state.store.execute("ROLLBACK");
-                state.local.extend(undo);
+                state.local.replace(undo);
                 state.account = account;
+                state.sync_token = sync_token;
                 return Err(error);
             }
         };

@@ -209,7 +209,7 @@ async fn a_full_disk_fails_the_transaction_and_changes_nothing() {
     let left = |state: &mut State| {
         Ok((
             state.window(&room(0), Span::newest(9))?.items.len(),
-            state.local[&room(0)].timeline.unsent.len(),
+            state.local.get(&room(0)).unwrap().timeline.unsent.len(),
         ))
     };
     assert_eq!(shared.with(left).await, Ok((1, 3)));

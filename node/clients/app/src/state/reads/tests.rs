@@ -54,7 +54,7 @@ fn room_with(state: &mut State, mid: i64) -> ConversationId {
 }
 
 fn listed<'a>(state: &'a State, id: &ConversationId) -> &'a Listed {
-    state.local[id].listed.as_ref().unwrap()
+    state.local.get(id).unwrap().listed.as_ref().unwrap()
 }
 
 #[test]
