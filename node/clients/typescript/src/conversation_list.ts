@@ -11,6 +11,7 @@ import {
   type WireConversation,
 } from "./extension.ts";
 import { type Conversation, conversationId, type Message, mentionsAccount } from "./model.ts";
+import { Ranking } from "./ranking.ts";
 
 const UNREAD_MAX = 100;
 const UNSEEN_MENTIONS_MAX = 100;
@@ -47,21 +48,29 @@ export interface Changes {
   isStale?: boolean;
 }
 
+interface Synced {
+  wire: WireConversation;
+  summary: ConversationSummary;
+}
+
 export class ConversationList {
+  /** It is called while a conversation's entry changes, so it must read the list later. */
+  onChange?: (conversation: Conversation) => void;
   #account: string;
   #token?: string;
   /** By the server's key. */
-  #wire = new Map<string, { wire: WireConversation; summary: ConversationSummary }>();
-  /** The keys from before a rewind that no sync has returned since. */
+  #byKey = new Map<string, Synced>();
+  /** The keys that no token covers, as after a rewind, and that no sync has returned since. */
   #unconfirmed = new Set<string>();
-  /** By `conversationId`, like the maps below. */
-  #synced = new Map<string, ConversationSummary>();
+  /** By `conversationId`, like the collections below. */
+  #synced = new Map<string, Synced>();
   /** The changes that no complete sync covers, and the received messages that are still unread. */
   #changes = new Map<string, Changes>();
+  /** The conversations whose changes the next complete sync has to revise. The others are exact. */
+  #pending = new Set<string>();
   /** The changes since the latest sync began. */
   #duringSync = new Map<string, Changes>();
-  #view = new Map<string, ConversationSummary>();
-  #sorted?: ConversationSummary[];
+  #view = new Ranking<ConversationSummary>();
 
   /** Ignores a saved list of another version, or a damaged one: the first sync rebuilds it. */
   constructor(saved?: SavedList) {
@@ -71,6 +80,7 @@ export class ConversationList {
     } catch {
       this.clear();
     }
+    if (!this.#token) this.#unconfirmed = new Set(this.#byKey.keys());
   }
 
   get token(): string | undefined {
@@ -79,24 +89,31 @@ export class ConversationList {
 
   /** Pinned first, then by latest activity. The same array until something changes. */
   get items(): readonly ConversationSummary[] {
-    this.#sorted ??= [...this.#view.values()].sort(byRank);
-    return this.#sorted;
+    return this.#view.items;
+  }
+
+  /** The number of entries that the token covers. */
+  get count(): number {
+    return this.#byKey.size - this.#unconfirmed.size;
   }
 
   /** The worst accuracy of all conversations. */
   get accuracy(): Accuracy {
-    return [...this.#changes.keys()].reduce<Accuracy>(
-      (worst, id) => worse(worst, this.#project(id)[1]),
-      Accuracy.Exact,
-    );
+    return [...this.#pending].reduce<Accuracy>((worst, id) => worse(worst, this.#project(id)[1]), Accuracy.Exact);
   }
 
   get(conversation: Conversation): ConversationSummary | undefined {
     return this.#view.get(conversationId(conversation));
   }
 
+  /** Returns the server's entry, if the token covers it. */
+  wireOf(conversation: Conversation): WireConversation | undefined {
+    const wire = this.#synced.get(conversationId(conversation))?.wire;
+    return wire && this.#unconfirmed.has(wire.key) ? undefined : wire;
+  }
+
   save(): SavedList {
-    const items = [...this.#wire.values()].map(({ wire }) => wire).filter(({ key }) => !this.#unconfirmed.has(key));
+    const items = [...this.#byKey.values()].map(({ wire }) => wire).filter(({ key }) => !this.#unconfirmed.has(key));
     return { version: 1, account: this.#account, token: this.#token, items };
   }
 
@@ -108,8 +125,7 @@ export class ConversationList {
 
   clear(): void {
     this.#token = undefined;
-    this.#wire.clear();
-    if (this.#view.size > 0) this.#rebuild();
+    this.apply({ removed: [...this.#byKey.keys()] });
   }
 
   /** Drops the token, the predictions and every `mid`. The conversations stay listed until a sync is complete. */
@@ -119,22 +135,21 @@ export class ConversationList {
     this.#token = undefined;
     this.#changes.clear();
     this.#duringSync.clear();
-    this.apply({ conversations: [...this.#wire.values()].map(({ wire }) => reset(wire)) });
-    this.#unconfirmed = new Set(this.#wire.keys());
+    this.apply({ conversations: [...this.#byKey.values()].map(({ wire }) => reset(wire)) });
+    this.#unconfirmed = new Set(this.#byKey.keys());
   }
 
   apply({ conversations = [], removed = [], token }: Response): void {
-    for (const key of removed) this.#wire.delete(key);
-    for (const wire of conversations) this.#wire.set(wire.key, { wire, summary: toSummary(wire, this.#account) });
-    for (const { key } of conversations) this.#unconfirmed.delete(key);
+    for (const key of removed) this.#replace(key);
+    for (const wire of conversations) this.#replace(wire.key, { wire, summary: toSummary(wire, this.#account) });
     this.#token = token ?? this.#token;
-    if (conversations.length + removed.length > 0) this.#rebuild();
   }
 
   /** Returns the conversation's accuracy afterwards. */
   predict(conversation: Conversation, changes: Changes): Accuracy {
     const id = conversationId(conversation);
     for (const all of [this.#changes, this.#duringSync]) all.set(id, merge(all.get(id), changes));
+    this.#pending.add(id);
     return this.#update(id);
   }
 
@@ -146,28 +161,42 @@ export class ConversationList {
   /** Drops the changes from before `beginSync`, because the synced state includes them. */
   completeSync(): void {
     this.apply({ removed: [...this.#unconfirmed] });
-    this.#unconfirmed.clear();
-    for (const [id, { received = [], isStale }] of this.#changes) {
-      const synced = this.#synced.get(id);
+    for (const id of this.#pending) {
+      const { received = [], isStale } = this.#changes.get(id) ?? {};
+      const synced = this.#synced.get(id)?.summary;
       // These give the counts after a later partial read.
       const unread = synced?.unread && !isStale ? between(received, synced.readMid, endOf(synced)) : [];
       if (unread.length === 0 && !this.#duringSync.has(id)) this.#changes.delete(id);
       else this.#changes.set(id, merge({ received: unread }, this.#duringSync.get(id)));
       this.#update(id);
     }
+    this.#pending = new Set(this.#duringSync.keys());
   }
 
-  #rebuild(): void {
-    this.#synced = new Map(
-      [...this.#wire.values()].map(({ summary }) => [conversationId(summary.conversation), summary]),
-    );
-    this.#view = new Map(this.#synced);
-    for (const id of this.#changes.keys()) this.#update(id);
-    this.#sorted = undefined;
+  /** Without `next`, it removes the entry. */
+  #replace(key: string, next?: Synced): void {
+    const known = this.#byKey.get(key)?.summary.conversation;
+    const conversation = next?.summary.conversation ?? known;
+    if (!conversation) return;
+    const id = conversationId(conversation);
+    // A key and a conversation have at most one entry each.
+    if (known && conversationId(known) !== id) this.#replace(key);
+    const earlierKey = this.#synced.get(id)?.wire.key ?? key;
+    this.#byKey.delete(earlierKey);
+    this.#unconfirmed.delete(earlierKey);
+    if (next) {
+      this.#byKey.set(key, next);
+      this.#synced.set(id, next);
+    } else this.#synced.delete(id);
+    this.#view.set(id, next?.summary);
+    this.onChange?.(conversation);
+    if (!this.#changes.has(id)) return;
+    this.#pending.add(id);
+    this.#update(id);
   }
 
   #project(id: string): [ConversationSummary | undefined, Accuracy] {
-    const [synced, changes] = [this.#synced.get(id), this.#changes.get(id)];
+    const [synced, changes] = [this.#synced.get(id)?.summary, this.#changes.get(id)];
     if (!changes) return [synced, Accuracy.Exact];
     return synced ? project(synced, changes) : [undefined, Accuracy.Unknown];
   }
@@ -180,7 +209,7 @@ export class ConversationList {
     }
     if (summary && Object.entries(summary).some(([name, value]) => value !== shown?.[name as keyof typeof shown])) {
       this.#view.set(id, summary);
-      this.#sorted = undefined;
+      this.onChange?.(summary.conversation);
     }
     return accuracy;
   }
@@ -192,10 +221,6 @@ export function afterMessage(message: Message, me: string): Changes {
   if (from === me) return { preview, sentMid: mid };
   return { preview, received: [mid], mentioned: mentionsAccount(message, me) ? [mid] : [] };
 }
-
-/** Pinned first, then by latest activity. */
-export const byRank = (a: ConversationSummary, b: ConversationSummary) =>
-  Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1);
 
 const worse = (a: Accuracy, b: Accuracy) => (a > b ? a : b);
 

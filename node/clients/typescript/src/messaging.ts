@@ -8,7 +8,7 @@ import {
   sizeOf,
   type UploadOptions,
 } from "./attachments.ts";
-import type { SavedList } from "./conversation_list.ts";
+import type { ConversationList, SavedList } from "./conversation_list.ts";
 import { DeviceKeys } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
 import { decryptFile, encryptFile } from "./encrypted_files.ts";
@@ -141,6 +141,10 @@ export class Messaging extends Session {
   /** Pinned first, then by latest activity. With the option `sync` it stays current, and each change is a new array. */
   get conversations(): readonly ConversationSummary[] {
     return this.#synchronizer.list.items;
+  }
+
+  protected syncedList(): ConversationList {
+    return this.#synchronizer.list;
   }
 
   /** Fetches the changes to `conversations` now. */

@@ -30,6 +30,7 @@ export class AppClient extends Client {
   override drained = super.drained;
   override reserve = super.reserve;
   override transfer = super.transfer;
+  override syncedList = super.syncedList;
   #isSuspended = false;
 
   get isSuspended(): boolean {

@@ -1,7 +1,7 @@
 // One conversation on this device: its timeline's state, kept in step with the storage and the server's list.
 
 import { TimError } from "../errors.ts";
-import type { ConversationSummary } from "../extension.ts";
+import type { ConversationSummary, WireConversation } from "../extension.ts";
 import type { Conversation } from "../model.ts";
 import { type Item, isPending, type Page, type StoredMessage, type TimelineState } from "../timeline_state.ts";
 import { ChatState } from "./chat_state.ts";
@@ -25,6 +25,8 @@ export interface ChatRecord {
   summary?: ConversationSummary;
   /** Set until the messages that this entry invalidates are replaced. */
   isUnverified?: boolean;
+  /** The server's entry, without predictions, as the stored sync token covers it. Only the storage's copy has it. */
+  wire?: WireConversation;
 }
 
 export interface ChatHost extends Context {
@@ -42,7 +44,9 @@ export class Chat {
   #record: ChatRecord;
   /** What the list says now. `#record` follows once the messages that it invalidates are deleted. */
   #wanted: ChatRecord;
-  #isRecordStored: boolean;
+  /** The record as the storage has it. `#record` can be ahead while its messages are not written yet. */
+  #written?: ChatRecord;
+  #wire?: WireConversation;
   #loading?: Promise<void>;
   /** The item and version of each stored `mid`. Undefined while the messages are not loaded. */
   #stored?: Map<number, { item: Item; version: number }>;
@@ -50,11 +54,12 @@ export class Chat {
   #isReloading = false;
   #lastFetch: Promise<unknown> = Promise.resolve();
 
-  constructor(host: ChatHost, record: ChatRecord, isStored: boolean) {
+  constructor(host: ChatHost, { wire, ...record }: ChatRecord, isStored: boolean) {
     this.id = chatId(record.conversation);
     this.#host = host;
     this.#record = this.#wanted = record;
-    this.#isRecordStored = isStored;
+    this.#written = isStored ? record : undefined;
+    this.#wire = wire;
     this.state.clearUpTo(floorOf(record));
   }
 
@@ -80,7 +85,12 @@ export class Chat {
   }
 
   get mayHaveMessages(): boolean {
-    return this.#isRecordStored || this.#users > 0 || this.isLoaded;
+    return this.#written !== undefined || this.#users > 0 || this.isLoaded;
+  }
+
+  /** Whether its messages are those that its entry in the list allows. */
+  get isSettled(): boolean {
+    return this.#wanted === this.#record && !this.#record.isUnverified;
   }
 
   get messages(): Item[] {
@@ -133,20 +143,17 @@ export class Chat {
   async follow(summary: ConversationSummary | undefined, rewindEpoch: number): Promise<void> {
     // A predicted preview has no revision.
     const revision = summary?.preview && (summary.revision ?? this.#wanted.revision);
-    const next = {
-      conversation: this.conversation,
-      rewindEpoch,
-      revision,
-      summary: summary && this.#decrypted(summary),
-    };
-    const isSame = next.summary === this.#wanted.summary && rewindEpoch === this.#wanted.rewindEpoch;
-    if (isSame && this.#wanted === this.#record && !this.#record.isUnverified) return;
+    const next = { conversation: this.conversation, rewindEpoch, revision, summary: summary && this.#shown(summary) };
+    const wanted = this.#wanted;
+    const isSame =
+      next.summary === wanted.summary && rewindEpoch === wanted.rewindEpoch && revision === wanted.revision;
+    if (isSame && (this.isSettled || this.#isReloading)) return;
     this.#wanted = next;
     const deletes = isOutdated(this.#record, next) || floorOf(next) > floorOf(this.#record);
     if (this.mayHaveMessages && isReloadable(this.#record, next)) {
       // The list's token is stored now, so no later sync repeats this entry.
       this.#record = { ...this.#record, summary: next.summary, isUnverified: true };
-      this.#host.store.set(Key.chat(this.id), this.#record);
+      this.#write();
       this.#reloadSoon();
     } else if (this.mayHaveMessages && deletes) await this.update(() => this.#adopt());
     else this.#adopt();
@@ -154,20 +161,31 @@ export class Chat {
 
   /** Puts a message that has been decrypted or edited into the preview. `listed` is the client's entry. */
   showPreview(listed: ConversationSummary): void {
-    const summary = this.#decrypted(listed);
-    if (!listed.encrypted || summary === this.summary || this.#wanted !== this.#record) return;
-    this.setSummary(summary);
+    if (!listed.encrypted || this.#wanted !== this.#record) return;
+    const summary = this.#shown(listed);
+    if (summary !== this.summary) this.setSummary(summary);
   }
 
   setSummary(summary: ConversationSummary): void {
     this.#record = this.#wanted = { ...this.#record, summary };
-    this.#host.store.set(Key.chat(this.id), this.#record);
+    this.#write();
+  }
+
+  /** Call it in the tick that stores the sync token. */
+  setWire(wire?: WireConversation): void {
+    if (wire === this.#wire) return;
+    this.#wire = wire;
+    this.#write(this.#written);
   }
 
   /** Call it before storing anything that has a `mid`. */
   storeRecord(): void {
-    if (!this.#isRecordStored) this.#host.store.set(Key.chat(this.id), this.#record);
-    this.#isRecordStored = true;
+    if (!this.#written) this.#write();
+  }
+
+  #write(record = this.#record): void {
+    this.#written = record;
+    this.#host.store.set(Key.chat(this.id), { ...record, wire: this.#wire });
   }
 
   #reloadSoon(): void {
@@ -221,11 +239,17 @@ export class Chat {
     else if (isOutdated(before, now)) this.state.reset();
     this.state.clearUpTo(floorOf(now));
     this.#record = now;
-    this.#isRecordStored = false;
-    this.storeRecord();
+    this.#write();
     // In the same write, so that a crash cannot leave old messages under a new record.
     if (this.isLoaded) this.#commit();
     else this.#host.changed(this);
+  }
+
+  /** Returns the current summary if `listed` shows the same, so that nothing is written, as after a restart. */
+  #shown(listed: ConversationSummary): ConversationSummary {
+    const next = this.#decrypted(listed);
+    const { summary = next } = this;
+    return summary === next || JSON.stringify(summary) === JSON.stringify(next) ? summary : next;
   }
 
   /** The server's preview of an encrypted message is a placeholder. */
@@ -236,8 +260,7 @@ export class Chat {
     const message = this.isLoaded ? this.state.find(preview.mid) : earlier;
     if (!message?.encrypted || message.mid !== preview.mid || message.id !== preview.id) return summary;
     const { text, attachment, encrypted } = message;
-    const next = { ...summary, preview: { ...preview, text, attachment, encrypted } };
-    return JSON.stringify(next) === JSON.stringify(this.summary) ? (this.summary ?? next) : next;
+    return { ...summary, preview: { ...preview, text, attachment, encrypted } };
   }
 
   async #load(): Promise<void> {

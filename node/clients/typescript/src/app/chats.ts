@@ -1,9 +1,9 @@
 // All conversations on this device. Applies the client's deliveries and list to them, and derives the observables.
 
 import { toAccount } from "../address.ts";
-import { byRank } from "../conversation_list.ts";
 import { type ConversationSummary, toWatchedRoom } from "../extension.ts";
 import { type Conversation, conversationId, type Event, type Notice, OdType } from "../model.ts";
+import { Ranking } from "../ranking.ts";
 import type { TimelineState } from "../timeline_state.ts";
 import { Chat, type ChatHost, SYSTEM } from "./chat.ts";
 import type { Context } from "./context.ts";
@@ -17,7 +17,8 @@ import { Computed, reuse } from "./observable.ts";
 import { Outbox } from "./outbox.ts";
 import { isTransient } from "./retry.ts";
 import type { DeviceRecord, Saved } from "./saved.ts";
-import { chatId, Key } from "./store.ts";
+import { chatId } from "./store.ts";
+import { StoredList } from "./stored_list.ts";
 import { addSystemMessage, type SystemMessage, toJoinRequest } from "./system.ts";
 import { type TimelineHost, TimelineView } from "./timeline_view.ts";
 import { Watch } from "./watch.ts";
@@ -36,15 +37,25 @@ export class Chats {
   readonly parts: ChatHost & TimelineHost;
   readonly events: EventLog;
   onRoomUnlisted = (_room: string) => {};
+  /** Takes the conversations whose entries in the client's list may have changed. */
+  onEntriesChanged = (_conversations: Conversation[]) => {};
   #device: DeviceRecord;
   /** By `chatId`. */
   #chats = new Map<string, Chat>();
   #views = new Map<Chat, TimelineView>();
   /** The least recently changed comes first. */
   #loaded = new Set<Chat>();
-  /** The client's entries by `chatId`, once it has synced or predicted any. */
-  #listed?: Map<string, ConversationSummary>;
-  #listVersion = "";
+  /** The client's entries that the conversations have followed. */
+  #listed = new Map<Chat, ConversationSummary | undefined>();
+  #storedList: StoredList;
+  /** The epoch in which all conversations have followed the client's list, once it has synced or predicted anything. */
+  #followedEpoch?: number;
+  /** They have to follow the client's list, because their entry has changed or an earlier attempt is unfinished. */
+  #behind = new Set<Chat>();
+  #ranking = new Ranking<ConversationEntry>();
+  /** Their entries in `#ranking` may be outdated. */
+  #unranked = new Set<Chat>();
+  #typingViews = new Set<TimelineView>();
   /** They have messages, but no entry. Unless a sync that starts later lists them, this account has left them. */
   #doubtful = new Set<Chat>();
   #lastReload = Promise.resolve();
@@ -60,12 +71,12 @@ export class Chats {
       const [summary, unsent] = [deferred.summaryOf(chat), newest.get(chat)];
       const own = changes.filter((entry) => entry.chat === chat).map(({ item }) => toTimelineItem(item));
       const listed = summary && withChangedPreview(summary, own, () => chat.messages.map(toTimelineItem));
-      return unsent ? withUnsent(listed, toTimelineItem(unsent.item), unsent.record) : (listed ?? []);
+      return unsent ? withUnsent(listed, toTimelineItem(unsent.item), unsent.record) : listed;
     };
-    return [...this.#chats.values()]
-      .filter(({ isSystem }) => settings.listSystem || !isSystem)
-      .flatMap(entryOf)
-      .sort(byRank);
+    for (const chat of this.#unranked)
+      if (settings.listSystem || !chat.isSystem) this.#ranking.set(chat.id, entryOf(chat));
+    this.#unranked.clear();
+    return this.#ranking.items;
   });
   readonly unsent = new Computed<readonly UnsentMessage[]>((previous) => {
     const known = new Map(previous?.map((each) => [each.item, each]));
@@ -76,15 +87,18 @@ export class Chats {
   });
   readonly typing = new Computed<Readonly<Record<string, readonly string[]>>>((previous) => {
     const all: Record<string, readonly string[]> = {};
-    for (const { conversation, typing } of this.#views.values()) {
-      const id = conversationId(conversation);
+    for (const view of this.#typingViews) {
+      const [id, { typing }] = [conversationId(view.conversation), view];
       if (typing.length > 0) all[id] = reuse(previous?.[id], typing);
+      else this.#typingViews.delete(view);
     }
     return all;
   });
 
   constructor(context: Context, saved: Saved) {
+    this.list.isStable = true;
     this.#device = saved.device;
+    this.#storedList = new StoredList(context.store, saved.tokenPieces);
     this.events = new EventLog(context, saved.events, (reference) => this.#find(reference));
     const host = { ...context, events: this.events, changed: (chat: Chat) => this.#changed(chat) };
     const [outbox, deferred, drafts] = [new Outbox(host), new Deferred(host, saved.push), new Drafts(context.store)];
@@ -95,7 +109,10 @@ export class Chats {
       drafts,
       media: new MediaCache(context, saved.cache),
       watch: new Watch(context),
-      typingChanged: () => this.typing.changed(),
+      typingChanged: (view) => {
+        this.#typingViews.add(view);
+        this.typing.changed();
+      },
       inTurn: (work) => {
         // The store has reported a failure, and the next sync repeats the work.
         this.#lastReload = this.#lastReload.then(work).catch(() => {});
@@ -107,6 +124,7 @@ export class Chats {
       outbox.restore(this.#chat(record.conversation, record.rewindEpoch ?? -1), record);
     for (const record of saved.reads) deferred.restore(this.#chat(record.conversation, -1), record);
     for (const record of saved.drafts) drafts.restore(this.#chat(record.conversation, record.rewindEpoch), record);
+    this.#unranked = new Set(this.#chats.values());
     this.#listen();
   }
 
@@ -157,6 +175,7 @@ export class Chats {
 
   #listen(): void {
     const { client } = this.parts;
+    client.syncedList().onChange = (conversation) => this.#behind.add(this.#chat(conversation));
     client.onOwnChange = (event) => this.#apply(event);
     for (const name of ["message", "edited", "reaction", "revoked", "burned", "gap"] as const) {
       client.on(name, (value) => this.#apply([name, value] as Event));
@@ -262,20 +281,33 @@ export class Chats {
   }
 
   async #followList(): Promise<void> {
-    const { client, store } = this.parts;
+    const { client } = this.parts;
+    const [{ account, rewindEpoch }, list] = [client, client.syncedList()];
     // Before the state event, the client has cleared the list of another account.
-    if (client.state === "closed" || client.account !== this.#device.account) return;
-    const listed = new Map(client.conversations.map((each) => [this.#chat(each.conversation).id, each]));
-    const list = client.exportConversations();
-    const version = `${list.rewindEpoch} ${list.token}`;
-    if (version !== this.#listVersion) store.set(Key.list, list);
-    [this.#listed, this.#listVersion] = [listed, version];
-    this.list.changed();
-    const chats = this.#remote;
-    for (const { id, summary, conversation } of chats) {
-      if (summary && conversation.room && !listed.has(id)) this.onRoomUnlisted(conversation.room);
+    if (client.state === "closed" || account !== this.#device.account) return;
+    // A crash may have left any record behind the list, and a rewind outdates them all.
+    if (this.#followedEpoch !== rewindEpoch) {
+      for (const { conversation } of list.items) this.#chat(conversation);
+      this.#behind = new Set(this.#remote);
+      this.#followedEpoch = rewindEpoch;
     }
-    await Promise.all(chats.map((chat) => chat.follow(listed.get(chat.id), client.rewindEpoch)));
+    const chats = [...this.#behind];
+    // Nothing waits in between, so the token and the entries that it covers share a write.
+    this.#storedList.save({ account, rewindEpoch, count: list.count }, list.token);
+    const followed = chats.map((chat) => {
+      const { conversation, summary } = chat;
+      const listed = list.get(conversation);
+      if (summary && conversation.room && !listed) this.onRoomUnlisted(conversation.room);
+      this.#listed.set(chat, listed);
+      this.#unranked.add(chat);
+      const done = chat.follow(listed, rewindEpoch);
+      chat.setWire(list.wireOf(conversation));
+      if (chat.isSettled) this.#behind.delete(chat);
+      return done;
+    });
+    this.list.changed();
+    this.onEntriesChanged(chats.map(({ conversation }) => conversation));
+    await Promise.all(followed);
   }
 
   #chat(conversation: Conversation, rewindEpoch = this.parts.client.rewindEpoch): Chat {
@@ -298,8 +330,9 @@ export class Chats {
     this.parts.drafts.follow(chat);
     this.#views.get(chat)?.changed();
     this.unsent.changed();
+    this.#unranked.add(chat);
     this.list.changed();
-    const summary = this.#listed?.get(chat.id);
+    const summary = this.#listed.get(chat);
     if (summary) chat.showPreview(summary);
     this.#loaded.delete(chat);
     if (chat.isLoaded) this.#loaded.add(chat);

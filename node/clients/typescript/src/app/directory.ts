@@ -37,6 +37,8 @@ export class Directory<Value> {
   #context: Context;
   #source: Source<Value>;
   #entries = new Map<string, Entry<Value>>();
+  /** The entries that may need a request. Most others have no subscriber. */
+  #wanted = new Set<Entry<Value>>();
   #isFetching = false;
   #failures = 0;
   #retry?: ReturnType<typeof setTimeout>;
@@ -55,7 +57,9 @@ export class Directory<Value> {
   /** Marks one entry, or else all, as outdated. */
   refresh(id?: string): void {
     for (const entry of id === undefined ? this.#entries.values() : [this.#entries.get(id)]) {
-      if (entry) Object.assign(entry, { state: "stale" }).view.changed();
+      if (!entry) continue;
+      this.#wanted.add(entry);
+      Object.assign(entry, { state: "stale" }).view.changed();
     }
     void this.#fetch();
   }
@@ -79,6 +83,7 @@ export class Directory<Value> {
   }
 
   async #load(entry: Entry<Value>): Promise<void> {
+    this.#wanted.add(entry);
     void this.#fetch();
     if (entry.isLoaded) return;
     // The store has reported a failure.
@@ -110,8 +115,13 @@ export class Directory<Value> {
   }
 
   #due(): Entry<Value>[] {
-    const due = [...this.#entries.values()].filter(({ state, view }) => state !== "current" && view.hasSubscribers);
-    return this.#context.login() ? due.slice(0, this.#source.idsPerRequest) : [];
+    const due: Entry<Value>[] = [];
+    for (const entry of this.#wanted) {
+      if (due.length === this.#source.idsPerRequest) break;
+      if (entry.state !== "current" && entry.view.hasSubscribers) due.push(entry);
+      else this.#wanted.delete(entry);
+    }
+    return this.#context.login() ? due : [];
   }
 
   async #fetchBatch(batch: Entry<Value>[]): Promise<void> {

@@ -5,7 +5,7 @@ import type { Context } from "./context.ts";
 import type { TimelineItem } from "./items.ts";
 import { Computed, until } from "./observable.ts";
 import { BACKOFF_MS, closed, isTransient } from "./retry.ts";
-import { Key } from "./store.ts";
+import { Key, type Store } from "./store.ts";
 
 const WAITING_MAX = 10_000;
 /** A redelivery is recognised among this many acknowledged events. */
@@ -36,6 +36,16 @@ export interface SavedEvents {
   acknowledged: number;
   /** By position, in order. */
   records: Map<number, EventRecord>;
+}
+
+export async function readEvents(store: Store): Promise<SavedEvents> {
+  const records = (await store.read<EventRecord>(Key.event()))
+    .map(([key, record]): [number, EventRecord] => [
+      Number(key.slice(Key.event().length)),
+      record ?? { type: "overflow" },
+    ])
+    .sort(([one], [other]) => one - other);
+  return { acknowledged: (await store.get<number>(Key.acknowledged)) ?? 0, records: new Map(records) };
 }
 
 const nameOf = (record?: EventRecord) =>

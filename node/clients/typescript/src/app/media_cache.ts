@@ -4,7 +4,7 @@ import { type DownloadOptions, rangeOf } from "../attachments.ts";
 import type { Bytes } from "../platform.ts";
 import type { Chat } from "./chat.ts";
 import type { Context } from "./context.ts";
-import { Key } from "./store.ts";
+import { Key, type Store } from "./store.ts";
 
 const FILES_MAX = 1000;
 /** A file is one record, which is encoded on the application's thread. */
@@ -13,9 +13,18 @@ const FILE_BYTES_MAX = 16 << 20;
 /** By the key of the message. The least recently used comes first. */
 export type CacheRecord = [message: string, file: { id: string; size: number }][];
 
+/** Empties the cache if its files could otherwise outlive their messages. */
+export async function readCache(store: Store, hasLostMessages: boolean): Promise<CacheRecord> {
+  const records = await store.read<CacheRecord>(Key.cache);
+  if (!hasLostMessages && records.every(([, record]) => record)) return records[0]?.[1] ?? [];
+  for (const [key] of [...records, ...(await store.readEncoded(Key.media()))]) store.set(key, undefined);
+  return [];
+}
+
 export class MediaCache {
   #context: Context;
   #files: Map<string, CacheRecord[number][1]>;
+  #isSaveDue = false;
 
   constructor(context: Context, saved: CacheRecord) {
     this.#context = context;
@@ -32,6 +41,7 @@ export class MediaCache {
     const cached = this.#files.has(key) && (await store.get<Bytes>(Key.media(key)));
     const known = this.#files.get(key);
     if (cached && known) {
+      // The record has all files, so the new order waits for its next write.
       this.#use(key, known);
       return cached.slice(...rangeOf(options, cached.length));
     }
@@ -43,6 +53,7 @@ export class MediaCache {
       if (size !== bytes.length || rewinds !== chat.state.rewinds) return;
       this.#use(key, { id, size });
       this.#evict();
+      this.#save();
       // Unlike `set`, a failure of this does not hold up later deliveries.
       await store.put([[Key.media(key), bytes]]);
       if (!this.#files.has(key)) this.#delete(key);
@@ -53,7 +64,7 @@ export class MediaCache {
 
   #use(key: string, file: CacheRecord[number][1]): void {
     this.#files.delete(key);
-    this.#context.store.set(Key.cache, [...this.#files.set(key, file)]);
+    this.#files.set(key, file);
   }
 
   #evict(): void {
@@ -68,6 +79,13 @@ export class MediaCache {
   #delete(key: string): void {
     this.#files.delete(key);
     this.#context.store.set(Key.media(key), undefined);
+    // Clearing a history deletes many files at once. A listed file that is gone is only downloaded again.
+    if (!this.#isSaveDue) void Promise.resolve().then(() => this.#save());
+    this.#isSaveDue = true;
+  }
+
+  #save(): void {
+    this.#isSaveDue = false;
     this.#context.store.set(Key.cache, [...this.#files]);
   }
 }

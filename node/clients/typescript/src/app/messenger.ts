@@ -453,9 +453,14 @@ export class Messenger {
       // Only friends get the event `profile`, so a new friend may have changed it unnoticed.
       else if (account) this.#profiles.refresh(account);
     });
-    client.on("conversations", () => this.#presences.followFriends(!this.#isSynced));
+    this.#chats.onEntriesChanged = (conversations) => this.#presences.followFriends(conversations, !this.#isSynced);
     client.onListSynced = () => {
-      this.#presences.followFriends(!this.#isSynced);
+      // A first sync without changes has not reported the stored friends yet.
+      if (!this.#isSynced)
+        this.#presences.followFriends(
+          client.conversations.map((it) => it.conversation),
+          true,
+        );
       if (!this.#isSynced) this.#status.changed();
       this.#isSynced = true;
     };

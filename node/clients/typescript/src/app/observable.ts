@@ -22,6 +22,8 @@ export const reuse = <Value extends object>(previous: Value | undefined, next: V
 
 /** Computes its snapshot when it is read, and notifies once for all changes of a tick. */
 export class Computed<Snapshot extends object> implements Observable<Snapshot> {
+  /** Set it if `compute` itself returns the same object until something changes, which saves comparing a long list. */
+  isStable = false;
   #compute: (previous?: Snapshot) => Snapshot;
   #subscribersChanged?: () => void;
   #listeners = new Set<{ listener: () => void }>();
@@ -39,7 +41,10 @@ export class Computed<Snapshot extends object> implements Observable<Snapshot> {
   }
 
   readonly getSnapshot = (): Snapshot => {
-    if (this.#isOutdated || !this.#snapshot) this.#snapshot = reuse(this.#snapshot, this.#compute(this.#snapshot));
+    if (this.#isOutdated || !this.#snapshot) {
+      const next = this.#compute(this.#snapshot);
+      this.#snapshot = this.isStable ? next : reuse(this.#snapshot, next);
+    }
     this.#isOutdated = false;
     return this.#snapshot;
   };

@@ -13,10 +13,11 @@ import type { Chat } from "./chat.ts";
 import type { Context } from "./context.ts";
 import type { EventLog } from "./events.ts";
 import { type Media, withMedia } from "./media.ts";
+import { copyFile, type OutgoingFile, type QueuedFile } from "./queued_file.ts";
 import { BACKOFF_MS, closed, isTransient } from "./retry.ts";
 import { StorageError } from "./storage.ts";
 import { Key } from "./store.ts";
-import { copyFile, type OutgoingFile, type QueuedFile, upload } from "./uploads.ts";
+import { upload } from "./uploads.ts";
 
 const UNSENT_MAX = 1000;
 /** The key store can repeat the ciphertexts of only so many messages. */

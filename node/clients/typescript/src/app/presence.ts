@@ -1,12 +1,13 @@
 // Exchanges presence with friends. The server relays it and stores none, so each client answers requests itself.
 
-import type { Client } from "../client.ts";
+import type { Conversation } from "../model.ts";
+import type { AppClient } from "./app_client.ts";
 import { Computed } from "./observable.ts";
 
 const SubStatus = { Request: 1, Response: 2 } as const;
 
 export class Presences {
-  #client: Client;
+  #client: AppClient;
   #isVisible: () => boolean;
   #status = "";
   #isAnnounced = false;
@@ -14,7 +15,7 @@ export class Presences {
   #friends = new Set<string>();
   readonly online = new Computed<Readonly<Record<string, string>>>(() => Object.fromEntries(this.#online));
 
-  constructor(client: Client, isVisible: () => boolean) {
+  constructor(client: AppClient, isVisible: () => boolean) {
     this.#client = client;
     this.#isVisible = isVisible;
     client.on("state", () => {
@@ -42,16 +43,16 @@ export class Presences {
     this.#send();
   }
 
-  /** Call it when the list has changed. The login's announcement covers the friends of the first one. */
-  followFriends(isFirstList: boolean): void {
-    const friends = new Set<string>();
-    for (const { contact, conversation } of this.#client.conversations) {
-      if (contact === "friend") friends.add(conversation.account ?? "");
+  /** Call it with the changed entries of the list. The login's announcement covers the friends of the first list. */
+  followFriends(changed: Conversation[], isFirstList: boolean): void {
+    const added: string[] = [];
+    for (const { account } of changed) {
+      if (account === undefined) continue;
+      if (this.#client.syncedList().get({ account })?.contact === "friend") {
+        if (!this.#friends.has(account)) added.push(account);
+        this.#friends.add(account);
+      } else if (this.#friends.delete(account) && this.#online.delete(account)) this.online.changed();
     }
-    const added = [...friends].filter((account) => !this.#friends.has(account));
-    for (const account of this.#friends)
-      if (!friends.has(account) && this.#online.delete(account)) this.online.changed();
-    this.#friends = friends;
     if (!isFirstList && added.length > 0) this.#send(SubStatus.Request, added);
   }
 

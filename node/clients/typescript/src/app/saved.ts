@@ -5,11 +5,12 @@ import { newMessageId } from "../model.ts";
 import type { ChatRecord } from "./chat.ts";
 import type { PushRecord, ReadRecord } from "./deferred.ts";
 import type { DraftRecord } from "./drafts.ts";
-import type { EventRecord, SavedEvents } from "./events.ts";
-import type { CacheRecord } from "./media_cache.ts";
+import { readEvents, type SavedEvents } from "./events.ts";
+import { type CacheRecord, readCache } from "./media_cache.ts";
 import type { UnsentRecord } from "./outbox.ts";
 import { StorageError } from "./storage.ts";
 import { conversationOf, Key, type Store } from "./store.ts";
+import { type ListRecord, toSavedList } from "./stored_list.ts";
 
 const VERSION = 1;
 
@@ -23,6 +24,8 @@ export interface DeviceRecord {
 export interface Saved {
   device: DeviceRecord;
   list?: SavedList;
+  /** As stored, by index. */
+  tokenPieces: (string | undefined)[];
   chats: ChatRecord[];
   reads: ReadRecord[];
   push?: PushRecord;
@@ -41,9 +44,10 @@ const intact = <Value>(records: [string, Value | undefined][]) =>
 const damaged = (records: [string, unknown][]) => records.flatMap(([key, record]) => (record ? [] : key));
 
 export async function readSaved(store: Store, deviceId?: string, hasEvents = false): Promise<Saved> {
-  const [devices, lists, chats, outbox, reads, pushes] = await Promise.all([
+  const [devices, lists, pieces, chats, outbox, reads, pushes] = await Promise.all([
     store.read<DeviceRecord>(Key.device),
-    store.read<SavedList>(Key.list),
+    store.read<ListRecord>(Key.list),
+    store.read<string>(Key.token()),
     store.read<ChatRecord>(Key.chat()),
     store.read<UnsentRecord>(Key.unsent()),
     store.read<ReadRecord>(Key.read()),
@@ -63,21 +67,24 @@ export async function readSaved(store: Store, deviceId?: string, hasEvents = fal
     const messages = await store.read(Key.messages(key.slice(Key.chat().length)));
     for (const each of [...messages.map(([message]) => message), key]) store.set(each, undefined);
   }
-  for (const key of damaged([...lists, ...reads, ...pushes])) store.set(key, undefined);
+  for (const key of damaged([...lists, ...pieces, ...reads, ...pushes])) store.set(key, undefined);
   const lost = damaged(outbox);
   const lostKeys = lost.flatMap((key) => [
     key,
     ...[Key.file, Key.grant].map((of) => of(key.slice(Key.unsent().length))),
   ]);
-  const isDamaged = damaged([...devices, ...lists, ...chats, ...outbox, ...reads, ...pushes]).length > 0;
+  const isDamaged = damaged([...devices, ...lists, ...pieces, ...chats, ...outbox, ...reads, ...pushes]).length > 0;
   const loss = lost.length > 0 ? `${lost.length} unsent message(s) cannot be read and will not be sent; ` : "";
   const text = `the storage is damaged: ${loss}conversations and messages are fetched again`;
   const error = isDamaged ? new StorageError("damaged", text) : undefined;
   const [drafts, cache] = await Promise.all([readDrafts(store), readCache(store, damaged(chats).length > 0)]);
   const events = hasEvents ? await readEvents(store) : { acknowledged: 0, records: new Map() };
+  const tokenPieces: Saved["tokenPieces"] = [];
+  for (const [key, piece] of pieces) tokenPieces[Number(key.split("/")[1])] = piece;
   return {
     device,
-    list,
+    list: list && toSavedList(list, tokenPieces, intact(chats)),
+    tokenPieces,
     chats: intact(chats),
     reads: intact(reads),
     push,
@@ -99,22 +106,4 @@ async function readDrafts(store: Store): Promise<DraftRecord[]> {
   for (const [key, text] of await store.read<string>(Key.draft())) if (text) add(key, { text });
   for (const [key, targets] of await store.read<Partial<DraftRecord>>(Key.targets())) if (targets) add(key, targets);
   return [...drafts.values()];
-}
-
-/** Empties the cache if its files could otherwise outlive their messages. */
-async function readCache(store: Store, hasLostMessages: boolean): Promise<CacheRecord> {
-  const records = await store.read<CacheRecord>(Key.cache);
-  if (!hasLostMessages && damaged(records).length === 0) return records[0]?.[1] ?? [];
-  for (const [key] of [...records, ...(await store.readEncoded(Key.media()))]) store.set(key, undefined);
-  return [];
-}
-
-async function readEvents(store: Store): Promise<SavedEvents> {
-  const records = (await store.read<EventRecord>(Key.event()))
-    .map(([key, record]): [number, EventRecord] => [
-      Number(key.slice(Key.event().length)),
-      record ?? { type: "overflow" },
-    ])
-    .sort(([one], [other]) => one - other);
-  return { acknowledged: (await store.get<number>(Key.acknowledged)) ?? 0, records: new Map(records) };
 }

@@ -27,11 +27,22 @@ export class StorageError extends Error {
 
 /** Returns a storage that lasts as long as the object. */
 export function memoryStorage(): AppStorage {
-  const entries = new Map<string, string>();
+  /** By the first two parts of the key, so that reading a conversation's messages visits no others. */
+  const groups = new Map<string, Map<string, string>>();
+  const groupOf = (key: string) => /^[^/]*\/[^/]*\//.exec(key)?.[0] ?? "";
   return {
-    read: async (prefix) => [...entries].filter(([key]) => key.startsWith(prefix)),
+    async read(prefix) {
+      const name = groupOf(prefix);
+      const searched = name ? [groups.get(name) ?? []] : [...groups.values()];
+      return searched.flatMap((group) => [...group]).filter(([key]) => key.startsWith(prefix));
+    },
     async write(changes) {
-      for (const [key, value] of changes) value === undefined ? entries.delete(key) : entries.set(key, value);
+      for (const [key, value] of changes) {
+        const name = groupOf(key);
+        const group = groups.get(name) ?? new Map<string, string>();
+        value === undefined ? group.delete(key) : group.set(key, value);
+        group.size > 0 ? groups.set(name, group) : groups.delete(name);
+      }
     },
   };
 }

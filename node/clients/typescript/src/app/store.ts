@@ -20,6 +20,7 @@ const byId = (name: string) => (id: string) => `${name}/${encodeURIComponent(id)
 export const Key = {
   device: "device",
   list: "list",
+  token: directory("token"),
   push: "push",
   read: (chat = "") => `read/${chat}`,
   chat: (chat = "") => `chat/${chat}`,

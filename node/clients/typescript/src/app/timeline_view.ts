@@ -34,7 +34,7 @@ export interface TimelineHost extends Context {
   readonly drafts: Drafts;
   readonly media: MediaCache;
   readonly watch: Watch;
-  typingChanged(): void;
+  typingChanged(view: TimelineView): void;
 }
 
 function checkMid(mid: number, min = 1): void {
@@ -231,7 +231,7 @@ export class TimelineView implements Timeline {
 
   setTyping(account: string, isTyping: boolean): void {
     if (!isTyping && !this.#typing.has(account)) return;
-    this.#host.typingChanged();
+    this.#host.typingChanged(this);
     clearTimeout(this.#typing.get(account));
     if (isTyping)
       this.#typing.set(
