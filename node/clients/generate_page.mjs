@@ -54,6 +54,9 @@ const STAND_INS = {
   "index.ts ./sign_on.ts": "shared/unused.ts",
   "app/messenger.ts ../sign_on.ts": "account/lazy_sign_on.ts",
   "app/messenger.ts ./local_search.ts": "shared/unused.ts",
+  "app/outbox.ts ./uploads.ts": "media/lazy_uploads.ts",
+  "app/saved.ts ./events.ts": "shared/unused.ts",
+  "app/saved.ts ./media_cache.ts": "shared/unused.ts",
   "app/chats.ts ./events.ts": "shared/unused.ts",
   "app/chats.ts ./media_cache.ts": "shared/unused.ts",
 };

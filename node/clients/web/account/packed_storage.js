@@ -8,6 +8,8 @@ const PREFIX = "pack/";
 /** Writing one message rewrites this many. */
 const NUMBERS_PER_PACK = 32;
 const PACKS_PER_DIRECTORY = 32;
+/** Each conversation's record has its own pack, because any number of them can exist, and each message rewrites one. */
+const CHATS = "chat/";
 
 /** Returns a key up to its last slash. @param {string} key */
 const directoryOf = (key) => key.slice(0, key.lastIndexOf("/") + 1);
@@ -40,11 +42,20 @@ export function packedStorage(storage) {
     async write(changes) {
       /** @type {Map<string, StorageChange[]>} */
       const packs = new Map();
-      for (const change of changes) {
-        const pack = packOf(change[0]);
+      /** @type {StorageChange[]} */
+      const single = [];
+      for (let change of changes) {
+        const [key, value] = change;
+        if (key.startsWith(CHATS)) {
+          // With the dash it is read first, so a record that 0.8.0 writes after a rollback replaces it.
+          single.push([`${PREFIX}${CHATS}-${key}.`, value === undefined ? value : JSON.stringify([change])]);
+          // It leaves the shared pack in which 0.8.0 has stored it.
+          change = [key, undefined];
+        }
+        const pack = packOf(key);
         if (!packs.get(pack)?.push(change)) packs.set(pack, [change]);
       }
-      await storage.write(await Promise.all([...packs].map(repack)));
+      await storage.write([...single, ...(await Promise.all([...packs].map(repack)))]);
     },
   };
 }

@@ -21,7 +21,10 @@ export class MediaCache {
   download = omitted;
 }
 
+export const readCache = async () => [];
+
 export {
+  omitted as readEvents,
   omitted as callRecord,
   omitted as formatDuration,
   omitted as collect,
