@@ -96,7 +96,7 @@ impl Presence {
             || (has_text && self.access.limits_reach_of(from))
             || presence.encode_payload(Encoding::Thrift).len() > PRESENCE_BYTES_MAX
         {
-            let friends = self.accounts.friends(&from.account).await?;
+            let friends = self.accounts.friends_among(&from.account, &accounts).await?;
             accounts.retain(|account| friends.contains(account));
             self.addresses
                 .signal_presence(&from.account, &accounts, &presence)

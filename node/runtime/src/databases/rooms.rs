@@ -8,7 +8,7 @@ use tim_catalogue::Report;
 use tim_core::conversation::{Invitation, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, RoomId, Seq};
 use tim_core::placement;
-use tim_store::{Database, Listed, room};
+use tim_store::{Database, Listed, ListedConversation, room};
 use tokio::sync::SemaphorePermit;
 
 /// The most member lists of large rooms in memory at once. Each takes about 10 MiB until it is sent.
@@ -156,7 +156,16 @@ impl Databases {
     /// omitted.
     #[crate::boxed]
     pub async fn rooms_of(&self, account: &AccountId) -> Result<Vec<(RoomId, Standing)>, Report> {
-        let mut listed = self.listed(account).await?;
+        self.rooms_among(account, self.listed(account).await?).await
+    }
+
+    /// [`Self::rooms_of`] for a part of the list.
+    #[crate::boxed]
+    pub async fn rooms_among(
+        &self,
+        account: &AccountId,
+        mut listed: Vec<ListedConversation>,
+    ) -> Result<Vec<(RoomId, Standing)>, Report> {
         listed.retain(|listed| matches!(listed.what, Listed::Room(_)));
         let listed = self.active_in_list(account, listed).await?;
         let rooms: Vec<RoomId> = listed

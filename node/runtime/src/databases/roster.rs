@@ -1,6 +1,7 @@
 //! An account's contacts: its conversation list, and the relations in each direct conversation.
 
 use super::Databases;
+use super::forward::forward;
 use std::collections::HashSet;
 use tim_catalogue::Report;
 use tim_core::conversation::{Relation, Relations, Side};
@@ -32,7 +33,35 @@ impl Acquaintance {
     }
 }
 
+forward! {
+    fn are_listed(entries: &[(AccountId, ConversationId)]) -> Vec<bool>
+        => roster::are_listed, each(|entry| entry.0.as_bytes());
+    pub fn list_page(account: &AccountId, after: Option<ConversationId>, limit: usize) -> Vec<ListedConversation>
+        => roster::page, read(account.as_bytes());
+}
+
 impl Databases {
+    /// Keeps the peers and rooms that are in an account's list, in order. It reads no other row of the list.
+    #[crate::boxed]
+    pub async fn listed_among(&self, account: &AccountId, wanted: Vec<Listed>) -> Result<Vec<ListedConversation>, Report> {
+        let mut entries = Vec::with_capacity(wanted.len());
+        for what in &wanted {
+            let conversation = match what {
+                Listed::Direct(peer) => placement::direct_conversation(account, peer),
+                Listed::Room(room) => placement::room_conversation(room),
+            };
+            entries.push((account.clone(), conversation));
+        }
+        let found = self.are_listed(&entries).await?;
+        let mut listed = Vec::new();
+        for ((what, (_, conversation)), is_listed) in wanted.into_iter().zip(entries).zip(found) {
+            if is_listed {
+                listed.push(ListedConversation { conversation, what });
+            }
+        }
+        Ok(listed)
+    }
+
     /// Returns the other account of every direct conversation in an account's list, sorted by ID. The list is
     /// a superset of the contacts: the relations in the conversations are authoritative. Suspended and lost
     /// ones are omitted.
@@ -44,7 +73,7 @@ impl Databases {
 
     /// [`Self::acquaintances`] in a part of the account's list.
     #[crate::boxed]
-    pub(crate) async fn acquaintances_among(
+    pub async fn acquaintances_among(
         &self,
         account: &AccountId,
         mut listed: Vec<ListedConversation>,

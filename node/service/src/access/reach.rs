@@ -5,6 +5,7 @@
 //! for an ID that does not exist. A user *writes* only to friends and to the present members of the rooms in
 //! which it may write. Only administrators create these relations.
 
+use super::common_rooms::{CommonRooms, FirstPage};
 use super::tenants::names;
 use super::{AccessControl, Pace};
 use crate::chat::Chat;
@@ -167,18 +168,20 @@ impl AccessControl {
         if unknown.is_empty() {
             return Ok(accounts);
         }
-        for listed in databases.listed(viewer).await? {
+        let peers = Vec::from_iter(unknown.iter().cloned().map(Listed::Direct));
+        for listed in databases.listed_among(viewer, peers).await? {
             if let Listed::Direct(peer) = &listed.what {
                 unknown.remove(peer);
             }
         }
-        let mut own_rooms = BTreeSet::new();
-        if !unknown.is_empty() {
-            own_rooms.extend(self.accounts.joined_rooms(viewer).await?);
+        if unknown.is_empty() {
+            return Ok(accounts);
         }
+        let first = FirstPage::read(databases, viewer).await?;
         let mut strangers = BTreeSet::new();
         while let Some(account) = unknown.pop_first() {
-            let Some(room) = self.listed_among(&account, &own_rooms).await?.pop() else {
+            let mut rooms = CommonRooms::new(viewer, &first, &account).more(databases).await?;
+            let Some(room) = rooms.pop() else {
                 strangers.insert(account);
                 continue;
             };
@@ -201,15 +204,13 @@ impl AccessControl {
         account: &AccountId,
         rooms: &BTreeSet<RoomId>,
     ) -> Result<Vec<RoomId>, Error> {
-        if rooms.is_empty() {
-            return Ok(Vec::new());
-        }
-        let listed = self.runtime.databases.listed(account).await?.into_iter();
-        let shared = listed.filter_map(|listed| match listed.what {
-            Listed::Room(room) if rooms.contains(&room) => Some(room),
-            _ => None,
+        let wanted = Vec::from_iter(rooms.iter().cloned().map(Listed::Room));
+        let listed = self.runtime.databases.listed_among(account, wanted).await?;
+        let rooms = listed.into_iter().filter_map(|listed| match listed.what {
+            Listed::Room(room) => Some(room),
+            Listed::Direct(_) => None,
         });
-        Ok(shared.collect())
+        Ok(rooms.collect())
     }
 
     /// Fails unless two accounts are friends, or share a room in which the sender may write now.
@@ -224,19 +225,26 @@ impl AccessControl {
         if self.accounts.are_friends(from, to).await? {
             return Ok(());
         }
-        let own_rooms = self.accounts.joined_rooms(from).await?.into_iter().collect();
+        let databases = &self.runtime.databases;
+        let first = FirstPage::read(databases, from).await?;
+        let mut common = CommonRooms::new(from, &first, to);
         let mut reason = Refusal::NotFriends;
-        for room in self.listed_among(to, &own_rooms).await? {
-            match self.refusal_in(&room, &pair).await? {
-                None => {
-                    self.shared_rooms.insert(pair, room);
-                    return Ok(());
+        loop {
+            let rooms = common.more(databases).await?;
+            if rooms.is_empty() {
+                return Err(reason.into());
+            }
+            for room in rooms {
+                match self.refusal_in(&room, &pair).await? {
+                    None => {
+                        self.shared_rooms.insert(pair, room);
+                        return Ok(());
+                    }
+                    Some(Refusal::NotAMember) => {}
+                    Some(refusal) => reason = refusal,
                 }
-                Some(Refusal::NotAMember) => {}
-                Some(refusal) => reason = refusal,
             }
         }
-        Err(reason.into())
     }
 
     /// Returns why a room does not let one account write to another.

@@ -8,6 +8,7 @@ use tim_core::conversation::{Standing, may_send_preauthorised};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_node_runtime::databases::Acquaintance;
+use tim_store::Listed;
 
 impl Accounts {
     /// Returns an account's friends, from the external user database if that defines them.
@@ -17,6 +18,23 @@ impl Accounts {
             Some(external) => external,
             None => self.acquaintances(account, Acquaintance::is_friend).await,
         }
+    }
+
+    /// Returns those of `others` that are among an account's [friends](Self::friends), without reading its
+    /// whole list.
+    #[crate::boxed]
+    pub(crate) async fn friends_among(&self, account: &AccountId, others: &[AccountId]) -> Result<Vec<AccountId>, Error> {
+        if let Some(external) = self.external_roster(account).await {
+            let mut friends = external?;
+            friends.retain(|friend| others.contains(friend));
+            return Ok(friends);
+        }
+        let databases = &self.runtime.databases;
+        let peers = Vec::from_iter(others.iter().cloned().map(Listed::Direct));
+        let listed = databases.listed_among(account, peers).await?;
+        let mut known = databases.acquaintances_among(account, listed).await?;
+        known.retain(Acquaintance::is_friend);
+        Ok(known.into_iter().map(|known| known.account).collect())
     }
 
     #[crate::boxed]

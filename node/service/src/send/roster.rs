@@ -13,6 +13,9 @@ use tim_core::id::AccountId;
 use tim_core::placement;
 use tim_store::Listed;
 
+/// The rooms in a list that do not count towards `limits.blocks_from_non_friends_max`.
+const UNCOUNTED_ROOMS_MAX: usize = 1_000;
+
 impl SendPath {
     #[crate::boxed]
     pub(super) async fn change_roster(
@@ -102,12 +105,17 @@ impl SendPath {
         if self.runtime.databases.list_length(blocked).await? < u64::from(limit) {
             return Ok(false);
         }
-        let listed = self.runtime.databases.listed(blocked).await?;
-        let mut peers = listed.iter().filter_map(|listed| match &listed.what {
-            Listed::Direct(peer) => Some(peer),
-            Listed::Room(_) => None,
-        });
-        let exceeds = peers.clone().count() >= limit as usize && peers.all(|peer| peer != blocker);
+        let databases = &self.runtime.databases;
+        let own = vec![Listed::Direct(blocker.clone())];
+        if !databases.listed_among(blocked, own).await?.is_empty() {
+            return Ok(false);
+        }
+        // The kind of a conversation is encrypted, so a count has to read them. A list that is too long for
+        // that has no room for strangers either.
+        let rows_max = limit as usize + UNCOUNTED_ROOMS_MAX;
+        let page = databases.list_page(blocked, None, rows_max).await?;
+        let peers = page.iter().filter(|listed| matches!(listed.what, Listed::Direct(_))).count();
+        let exceeds = peers >= limit as usize || page.len() == rows_max;
         if exceeds {
             self.runtime
                 .metrics

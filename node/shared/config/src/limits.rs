@@ -84,7 +84,8 @@ pub struct Limits {
     /// new room nor ban it from one.
     pub rooms_from_non_friends_max: u32,
     /// Once an account has had this many direct conversations, a block by an account outside them still takes
-    /// effect, but the blocked account is not notified and its conversation list does not grow.
+    /// effect, but the blocked account is not notified and its conversation list does not grow. Rooms beyond
+    /// the first 1000 count too.
     pub blocks_from_non_friends_max: u32,
     /// Maximum open friend requests to one account. Further ones fail with 4111. Concurrent requests, and
     /// those through several nodes within a minute, can exceed it. The admin APIs can exceed it.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, Slot};
 use tim_core::placement;
 
-use crate::sql::admit::{Admitted, admit_rows_text};
+use crate::sql::admit::{Admitted, Wanted, admit_rows_text};
 use crate::sql::column::{KeyedId, RowSlot, Sealed};
 use crate::sql::entity::{self, ACCOUNT, ACCOUNT_CONVERSATION};
 use crate::sql::error::StoreError;
@@ -205,6 +205,71 @@ pub async fn lists_within(
     database
         .read(async |transaction| lists_of_in(transaction, accounts, rows_max).await)
         .await
+}
+
+/// Returns whether each conversation is in its account's list.
+pub async fn are_listed(
+    database: &Database,
+    entries: &[((AccountId, ConversationId), Epoch)],
+) -> Result<Vec<Admitted<bool>>, StoreError> {
+    let keys = database.keys();
+    let wanted = entries.iter().map(|((account, conversation), epoch)| Wanted {
+        slot: placement::slot(account.as_bytes()),
+        epoch: *epoch,
+        keys: [keys.account(account), keys.conversation(conversation)],
+    });
+    let wanted = &wanted.collect::<Vec<_>>();
+    database
+        .read(async |transaction| {
+            let found = transaction.admit_rows::<bool, i16, 2>(wanted, &ACCOUNT_CONVERSATION, "t.listed", "");
+            let (rows, mut answers) = found.await?;
+            for (place, listed) in rows {
+                answers[place] = Ok(listed == CONVERSATION);
+            }
+            Ok(answers)
+        })
+        .await
+}
+
+/// Returns up to `limit` conversations of an account's list that follow `after`, which need not be in it. The
+/// order has no meaning, but is the same for all accounts.
+pub async fn page(
+    database: &Database,
+    epoch: Epoch,
+    account: &AccountId,
+    after: Option<ConversationId>,
+    limit: usize,
+) -> Result<Vec<ListedConversation>, StoreError> {
+    let owner = database.keys().account(account);
+    // The empty key precedes all others.
+    let behind = &after.map_or_else(Vec::new, |id| database.keys().conversation(&id).to_vec());
+    let text = &format!(
+        "SELECT conversation, sealed FROM tim_account_conversation \
+         WHERE slot = ? AND account = ? AND conversation > ? AND listed = {CONVERSATION} \
+         ORDER BY conversation LIMIT ?"
+    );
+    let rows: Vec<(RowKey, Sealed)> = database
+        .read(async |transaction| {
+            transaction
+                .admit_one(account.as_bytes(), epoch, Access::Read)
+                .await?;
+            let slot = placement::slot(account.as_bytes());
+            let values = params![slot, owner, behind.clone(), limit as i64];
+            transaction
+                .query::<(RowKey, Sealed)>(ACCOUNT_CONVERSATION.select(), text, values)
+                .await
+        })
+        .await?;
+    let mut conversations = Vec::with_capacity(rows.len());
+    for (key, sealed) in rows {
+        let place = Place {
+            table: &ACCOUNT_CONVERSATION,
+            column: "sealed",
+            keys: &[&owner, &key],
+        };
+        conversations.push(database.decrypt(place, sealed)?);
+    }
+    Ok(conversations)
 }
 
 /// Returns the number of conversations in each account's list.
