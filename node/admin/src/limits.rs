@@ -1,5 +1,9 @@
 //! Limits on the concurrency, duration and size of admin calls.
 
+mod large_body;
+
+pub(crate) use large_body::{BodyKind, route_body};
+
 use crate::access::{AdminState, console_token};
 use crate::problem::Problem;
 use axum::body::{Body, Bytes};
@@ -7,13 +11,20 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use large_body::BulkTurn;
 use std::time::Duration;
 use tim_catalogue::{administration as causes, node as node_causes};
 use tim_node_runtime::listener::read_body;
+use tokio::time::{Instant, timeout_at};
+
+/// A request that has taken a [`BulkTurn`] gets this many times the timeout.
+const BULK_TIMEOUTS: u64 = 4;
 
 /// Serves a request within the timeout, or rejects it if no permit is free.
-pub(super) async fn within(State(state): State<AdminState>, request: Request, next: Next) -> Response {
-    let served = in_time(&state, async {
+pub(super) async fn within(State(state): State<AdminState>, mut request: Request, next: Next) -> Response {
+    let turn = BulkTurn::default();
+    request.extensions_mut().insert(turn.clone());
+    let served = in_time(&state, Some(&turn), async {
         let _shares = state.access.take_shares(request.headers()).ok_or_else(too_many)?;
         let person = console_token(request.headers());
         let person_place = person.map(|_| state.access.provider_places.try_acquire());
@@ -33,7 +44,7 @@ pub(super) async fn within_provider_share(
     request: Request,
     next: Next,
 ) -> Response {
-    let served = in_time(&state, async {
+    let served = in_time(&state, None, async {
         let _place = state
             .access
             .provider_places
@@ -47,7 +58,7 @@ pub(super) async fn within_provider_share(
 /// Like [`within`], but waits for a permit, because tim 2.0 backends never retry. When a node restarts, they
 /// request tokens for all its users at once, and a user who gets none is logged out.
 pub(super) async fn in_turn(state: &AdminState, request: Request, next: Next) -> Result<Response, Problem> {
-    in_time(state, async {
+    in_time(state, None, async {
         let _place = match state.access.places.try_acquire() {
             Ok(place) => place,
             Err(_) => {
@@ -62,10 +73,17 @@ pub(super) async fn in_turn(state: &AdminState, request: Request, next: Next) ->
 
 async fn in_time(
     state: &AdminState,
+    turn: Option<&BulkTurn>,
     serve: impl Future<Output = Result<Response, Problem>>,
 ) -> Result<Response, Problem> {
-    let millis = state.access.config().request_timeout_millis;
-    let served = tokio::time::timeout(Duration::from_millis(millis), Box::pin(serve)).await;
+    let mut millis = state.access.config().request_timeout_millis;
+    let began = Instant::now();
+    let mut serve = Box::pin(serve);
+    let mut served = timeout_at(began + Duration::from_millis(millis), &mut serve).await;
+    if served.is_err() && turn.is_some_and(BulkTurn::is_taken) {
+        millis *= BULK_TIMEOUTS;
+        served = timeout_at(began + Duration::from_millis(millis), &mut serve).await;
+    }
     served.unwrap_or_else(|_| {
         let observed = format!("the request timed out after {millis} ms");
         Err(Problem::new(
@@ -87,16 +105,7 @@ fn too_many() -> Problem {
 
 /// Reads a request body, up to `admin.body_bytes_max`.
 pub(super) async fn body(body: Body, state: &AdminState) -> Result<Bytes, Problem> {
-    body_with_allowance(body, state, 0).await
-}
-
-/// [`body`], which may be longer by `allowance` bytes.
-pub(super) async fn body_with_allowance(
-    body: Body,
-    state: &AdminState,
-    allowance: usize,
-) -> Result<Bytes, Problem> {
-    let most = state.access.config().body_bytes_max as usize + allowance;
+    let most = state.access.config().body_bytes_max as usize;
     read_body(body, most).await.ok_or_else(|| {
         let observed = format!("the body exceeds {most} bytes or is truncated");
         Problem::new(StatusCode::PAYLOAD_TOO_LARGE, &causes::BODY_TOO_LARGE, observed)

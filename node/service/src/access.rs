@@ -6,9 +6,12 @@ mod content;
 mod direct;
 mod erasure;
 mod reach;
+mod room_lists;
 mod rooms;
 mod tenants;
 pub(crate) mod undecided;
+
+pub use room_lists::{RoomList, RoomListPage};
 
 use crate::accounts::Accounts;
 use crate::chat::{Chat, Visibility};

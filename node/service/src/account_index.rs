@@ -65,7 +65,7 @@ pub struct ListedRoom {
 
 impl AccountIndex {
     pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>, access: &Arc<AccessControl>) -> Self {
-        if runtime.config.has_directory() {
+        if runtime.config.has_name_index() {
             names::flag_changes(runtime.databases.store());
         }
         Self {

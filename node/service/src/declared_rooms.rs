@@ -159,13 +159,27 @@ impl Service {
             self.accounts
                 .refuse_address(member, "membership of a declared room")?;
         }
+        for members in members.chunks(names::ROWS_PER_READ) {
+            self.require_accounts(tenant, members, names).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails unless the accounts exist in a tenant.
+    #[crate::boxed]
+    async fn require_accounts(
+        &self,
+        tenant: &Tenant,
+        members: &[AccountId],
+        names: &BTreeMap<AccountId, String>,
+    ) -> Result<(), Error> {
         let exist = self.accounts.records.all_exist(members.to_vec()).await?;
         let own = self
             .runtime
             .databases
             .accounts_in(tenant, members.to_vec())
             .await?;
-        if exist && own.len() == count {
+        if exist && own.len() == members.len() {
             return Ok(());
         }
         let own = BTreeSet::from_iter(own);

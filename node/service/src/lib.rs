@@ -61,7 +61,7 @@ mod withdrawal;
 
 use tim_macros::boxed;
 
-pub use access::AccessControl;
+pub use access::{AccessControl, RoomList, RoomListPage};
 pub use command::{Body, Command, Transient};
 pub use draft::Draft;
 pub use error::{AttachmentError, Error, Explanation, Limit, NetworkError, Refused};

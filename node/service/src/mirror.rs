@@ -5,6 +5,7 @@
 
 use crate::error::Error;
 use bytes::Bytes;
+use futures::future::try_join;
 use futures::{StreamExt, TryStreamExt};
 use tim_core::conversation::{Operation, Refusal, RoomOperation, Submission};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, RoomId};
@@ -16,9 +17,9 @@ use tim_store::{Listed, ListedConversation, Listing};
 use tim_wire::structs::operation;
 use tim_wire::{Tid, TimMessage};
 
-/// Concurrent changes per room, and conversation lists per write: enough for a group commit, and no more than
-/// one caller's share.
-const AT_ONCE: usize = 64;
+/// Concurrent changes per room, and conversation lists per write: half of a group commit, and a small part of
+/// a room's queue.
+const AT_ONCE: usize = 256;
 
 /// The members to add and to remove.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -51,10 +52,15 @@ pub(crate) async fn change_members(
 ) -> Result<Difference, Error> {
     let dismiss = each(runtime, room, RoomOperation::Dismiss, difference.dismiss).await?;
     let mut admit = Vec::new();
+    // The lists of each batch are written while the one before it is admitted.
+    let mut ready = Vec::new();
     for accounts in difference.admit.chunks(AT_ONCE) {
-        let listed = listed(runtime, room, accounts).await?;
-        admit.extend(each(runtime, room, RoomOperation::Admit, listed).await?);
+        let admission = each(runtime, room, RoomOperation::Admit, ready);
+        let (admitted, next) = try_join(admission, listed(runtime, room, accounts)).await?;
+        admit.extend(admitted);
+        ready = next;
     }
+    admit.extend(each(runtime, room, RoomOperation::Admit, ready).await?);
     Ok(Difference { admit, dismiss })
 }
 

@@ -31,7 +31,7 @@ const EVENT_ROOM_FIELD: &str = "room";
 /// The fields whose content users choose.
 const OPAQUE_FIELDS: &[&str] = &["content", "extend"];
 /// Rows per read. Each may hold a profile of 64 KiB.
-const ROWS_PER_READ: usize = 500;
+pub const ROWS_PER_READ: usize = 500;
 
 /// The effect of a declaration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

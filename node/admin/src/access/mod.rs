@@ -50,6 +50,8 @@ use tokio::sync::Semaphore;
 const TOKEN_BYTES: usize = 32;
 /// Maximum requests that wait for a permit. A waiting request holds little more than its connection.
 const WAITING_MAX: usize = 4_096;
+/// Maximum concurrent requests with a large list or batch. Others wait.
+const BULK_REQUESTS_MAX: usize = 2;
 /// Size of the HMAC key for verified passwords.
 const TAG_KEY_BYTES: usize = 32;
 
@@ -100,6 +102,8 @@ pub struct Access {
     shares: [Shares; 2],
     /// Permits for requests that wait for one of those, in the APIs that queue.
     pub(super) waiting: Semaphore,
+    /// Permits for large lists and batches.
+    pub(super) bulk_places: Arc<Semaphore>,
     /// Permits for WebSockets.
     pub(super) sockets: Arc<Semaphore>,
 }
@@ -231,6 +235,7 @@ impl Access {
             provider_places: Semaphore::new((config.requests_max as usize * 3 / 4).max(1)),
             shares: Default::default(),
             waiting: Semaphore::new(WAITING_MAX),
+            bulk_places: Arc::new(Semaphore::new(BULK_REQUESTS_MAX)),
             sockets: Arc::new(Semaphore::new(config.websockets_max as usize)),
             config: config.clone(),
         }

@@ -14,7 +14,7 @@ use tim_core::id::{AccountId, RoomId};
 use tim_core::tenant::Tenant;
 use tim_node_service::Service;
 use tim_node_service::accounts::refuse_self_registered;
-use tim_node_service::names::{self, Ids, NAME_BYTES_MAX, PREFIX};
+use tim_node_service::names::{self, Ids, NAME_BYTES_MAX, PREFIX, ROWS_PER_READ};
 use tim_store::AccountRow;
 
 /// The query parameter that requests names in the response to a request that has none.
@@ -146,16 +146,27 @@ impl Names {
             return Ok(resolved);
         }
         self.add_to_response();
+        for texts in texts.chunks(ROWS_PER_READ) {
+            self.resolve_accounts(texts, &mut resolved).await?;
+        }
+        Ok(resolved)
+    }
+
+    async fn resolve_accounts(
+        &self,
+        texts: &[(&str, &str)],
+        resolved: &mut BTreeMap<String, Named>,
+    ) -> Result<(), Problem> {
         let domain = self.namespace()?;
         let service = &self.service;
         let mut names = Vec::with_capacity(texts.len());
-        for (field, text) in &texts {
+        for (field, text) in texts {
             names.push(service.accounts.named(parse(field, text)?, domain)?);
         }
         let ids: Vec<AccountId> = names.iter().map(|name| name.id.clone()).collect();
         let rows = service.accounts.records.current_rows(&ids).await?;
-        let literals = self.existing_literals(&texts).await?;
-        for (((field, text), name), row) in texts.into_iter().zip(names).zip(rows) {
+        let literals = self.existing_literals(texts).await?;
+        for ((&(field, text), name), row) in texts.iter().zip(names).zip(rows) {
             let is_literal = literals.iter().any(|literal| literal.as_str() == text);
             match row.account() {
                 None if is_literal => {}
@@ -177,7 +188,7 @@ impl Names {
                 }
             }
         }
-        Ok(resolved)
+        Ok(())
     }
 
     /// Returns the domain that the request's names belong to.

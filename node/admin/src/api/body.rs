@@ -16,24 +16,13 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::str::FromStr;
 use tim_catalogue::{administration as causes, configuration};
-use tim_core::inbox::Token;
-use tim_core::inbox::search::Cursor;
 use tim_core::tenant::Tenant;
 use utoipa::PartialSchema;
 use utoipa::openapi::{RefOr, Schema, schema::Object};
 
-/// The longest token of a conversation list or a search, in Base64.
-const TOKEN_BYTES_MAX: usize = (Cursor::MAX_BYTES * 4).div_ceil(3);
-const _: () = assert!(Token::MAX_BYTES <= Cursor::MAX_BYTES);
-
 /// A request's JSON body. Its field names are checked against the OpenAPI schema.
 #[derive(Debug)]
 pub struct Body<T>(pub T);
-
-/// A [`Body`] with a token that grows with an account's conversations. The node has issued that token, so it
-/// must fit whatever `admin.body_bytes_max` is.
-#[derive(Debug)]
-pub(super) struct BodyWithToken<T>(pub(super) T);
 
 /// The path parameters.
 #[derive(Debug)]
@@ -68,32 +57,16 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Body<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
-        from_body(request, state, 0).await.map(Self)
+        let (parts, body) = request.into_parts();
+        let confinement = parts.extensions.get::<Confinement>().cloned();
+        let bytes = limits::route_body(&parts.extensions, body, state).await?;
+        let mut body = members::<T>(&bytes)?;
+        if let Some(confinement) = confinement {
+            let has_domain = has_domain(T::schema());
+            confinement.apply_to_body(&mut body, has_domain)?;
+        }
+        from_members(body).map(Self)
     }
-}
-
-impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for BodyWithToken<T> {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
-        from_body(request, state, TOKEN_BYTES_MAX).await.map(Self)
-    }
-}
-
-/// Reads a body that may exceed `admin.body_bytes_max` by `allowance` bytes.
-async fn from_body<T: DeserializeOwned + PartialSchema>(
-    request: Request,
-    state: &AdminState,
-    allowance: usize,
-) -> Result<T, Problem> {
-    let confinement = request.extensions().get::<Confinement>().cloned();
-    let bytes = limits::body_with_allowance(request.into_body(), state, allowance).await?;
-    let mut body = members::<T>(&bytes)?;
-    if let Some(confinement) = confinement {
-        let has_domain = has_domain(T::schema());
-        confinement.apply_to_body(&mut body, has_domain)?;
-    }
-    from_members(body)
 }
 
 impl<T: DeserializeOwned + PartialSchema + Send> FromRequestParts<AdminState> for Params<T> {

@@ -1,7 +1,7 @@
 //! An account's conversation list, its search, its read positions and its preferences.
 
 use super::OrProblem;
-use super::body::{Body, BodyWithToken, Integer, Params, Path};
+use super::body::{Body, Integer, Params, Path};
 use super::history::{Message, shown};
 use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{AccountRef, Actor, Admin, Caller, Concerned, Operate, Read, RoomRef};
@@ -264,7 +264,7 @@ pub(super) async fn list(
         caller,
         principal: actor,
     }: Actor,
-    BodyWithToken(query): BodyWithToken<ConversationQuery>,
+    Body(query): Body<ConversationQuery>,
 ) -> Result<Json<Conversations>, Problem> {
     let limit = page_size(query.limit, 50, lists::PAGE_MAX)?;
     let service = Arc::clone(&caller.service);
@@ -306,7 +306,7 @@ pub(super) async fn list(
 pub(super) async fn search(
     caller: Caller<Admin>,
     Path(account): Path<AccountRef>,
-    BodyWithToken(query): BodyWithToken<SearchQuery>,
+    Body(query): Body<SearchQuery>,
 ) -> Result<Json<SearchResults>, Problem> {
     let account = caller.account("account", &account).await?;
     let actor = Principal::administered(account, None);

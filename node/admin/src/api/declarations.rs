@@ -80,7 +80,7 @@ pub(super) struct DeclaredAccount {
 #[derive(Deserialize, ToSchema)]
 #[schema(examples(json!({"accounts": {"alice": {"nickname": "Alice"}, "bob": {}}})))]
 pub(super) struct AccountDeclarations {
-    /// Up to 1000 profiles by name, without the prefix `name:`.
+    /// Up to 1000 profiles by name, without the prefix `name:`, and at most 16 MiB together.
     #[schema(value_type = BTreeMap<String, Profile>)]
     accounts: BTreeMap<String, Map<String, Value>>,
 }

@@ -8,6 +8,7 @@ use crate::operations;
 use crate::problem::Problem;
 use axum::Json;
 use axum::extract::{Request, State};
+use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_catalogue::administration as causes;
@@ -20,6 +21,8 @@ use utoipa::ToSchema;
 
 /// Maximum lines per call.
 const LINES_MAX: usize = 10_000;
+/// Each account is a transaction of its own.
+const WRITES_AT_ONCE: usize = 8;
 
 /// An account ID, or the signed 64-bit number that upstream tim stores as `timuser.uuid`.
 #[derive(Deserialize, ToSchema)]
@@ -73,20 +76,22 @@ pub(super) struct Imported {
 /// The call is idempotent: existing accounts are left unchanged. Password hashes from upstream tim are
 /// replaced with argon2id hashes at first login.
 #[utoipa::path(post, path = "/api/v1/accounts/import", tag = "accounts",
-    operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "One account per line, at most 10000 lines."),
+    operation_id = "importAccounts", request_body(content = Line, content_type = "application/x-ndjson", description = "One account per line, at most 10000 lines and 16 MiB."),
     responses((status = 200, description = "The import result.", body = Imported), OrProblem))]
 pub(super) async fn import(
     caller: Caller<Admin>,
     State(state): State<AdminState>,
     request: Request,
 ) -> Result<Json<Imported>, Problem> {
-    let body = limits::body(request.into_body(), &state).await?;
+    let (parts, body) = request.into_parts();
+    let body = limits::route_body(&parts.extensions, body, &state).await?;
     let text = tim_config::text::decode(&body).map_err(|error| Problem::field("body", &error.to_string()))?;
-    let lines: Vec<String> = text.lines().map(str::to_owned).collect();
-    if lines.len() > LINES_MAX {
-        let observed = format!("{} lines; valid: at most {LINES_MAX}", lines.len());
+    let count = text.lines().count();
+    if count > LINES_MAX {
+        let observed = format!("{count} lines; valid: at most {LINES_MAX}");
         return Err(Problem::field("body", &observed));
     }
+    let lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let service = Arc::clone(&caller.service);
     let work = async move { all(&service, &lines).await };
     let made = caller.make("import_accounts", Concerned::default(), work, |_, (_, made)| {
@@ -103,37 +108,79 @@ async fn all(service: &Service, lines: &[String]) -> Result<(Imported, Vec<Accou
         .admit_bytes(lines.iter().map(String::len).sum())
         .await?;
     let mut imported = Imported::default();
-    let mut made = Vec::new();
-    for (index, line) in lines
-        .iter()
-        .enumerate()
-        .filter(|(_, line)| !line.trim().is_empty())
-    {
-        match one(service, line).await {
-            Ok((Created::New, account)) => {
-                imported.created += 1;
-                made.push(account);
+    // The accounts of a group are written concurrently. A repeated ID begins a new one, so its first line
+    // wins.
+    let mut groups: Vec<Vec<Wanted>> = Vec::new();
+    for (index, text) in lines.iter().enumerate() {
+        if text.trim().is_empty() {
+            continue;
+        }
+        match (parse(service, index + 1, text), groups.last_mut()) {
+            (Ok(wanted), Some(group))
+                if group.len() < WRITES_AT_ONCE && group.iter().all(|one| one.name.id != wanted.name.id) =>
+            {
+                group.push(wanted);
             }
-            Ok((Created::Exists, _)) => imported.existing += 1,
-            // A server error is not this line's fault, and the following lines would fail too.
-            Err(problem) if problem.status().is_server_error() => return Err(problem),
-            Err(problem) => imported.refused.push(Refused {
-                line: index + 1,
-                reason: problem.told().1.to_owned(),
-            }),
+            (Ok(wanted), _) => groups.push(vec![wanted]),
+            (Err(problem), _) => imported.refuse(index + 1, problem)?,
         }
     }
+    let mut made = Vec::new();
+    for group in &groups {
+        let mut writes = Vec::with_capacity(group.len());
+        for wanted in group {
+            let hash = wanted.password_hash.clone();
+            writes.push(
+                service
+                    .accounts
+                    .import(&wanted.name, hash, wanted.profile.clone()),
+            );
+        }
+        let results = join_all(writes).await;
+        for (wanted, result) in group.iter().zip(results) {
+            match result {
+                Ok(Created::New) => made.push(wanted.name.id.clone()),
+                Ok(Created::Exists) => imported.existing += 1,
+                Err(error) => imported.refuse(wanted.line, error.into())?,
+            }
+        }
+    }
+    imported.created = made.len();
+    imported.refused.sort_by_key(|refused| refused.line);
     Ok((imported, made))
 }
 
-async fn one(service: &Service, line: &str) -> Result<(Created, AccountId), Problem> {
+impl Imported {
+    fn refuse(&mut self, line: usize, problem: Problem) -> Result<(), Problem> {
+        // A server error is not this line's fault, and the following lines would fail too.
+        if problem.status().is_server_error() {
+            return Err(problem);
+        }
+        let reason = problem.told().1.to_owned();
+        self.refused.push(Refused { line, reason });
+        Ok(())
+    }
+}
+
+/// A valid line.
+struct Wanted {
+    line: usize,
+    name: LoginName,
+    password_hash: String,
+    profile: Vec<u8>,
+}
+
+fn parse(service: &Service, number: usize, text: &str) -> Result<Wanted, Problem> {
     let line: Line =
-        serde_json::from_str(line).map_err(|error| Problem::field("line", &error.to_string()))?;
+        serde_json::from_str(text).map_err(|error| Problem::field("line", &error.to_string()))?;
     let name = account_of(service, &line)?;
     let profile = line.profile.map(Profile::into_update).transpose()?;
-    let profile = profile.map_or_else(Vec::new, |bean| bean.encode_payload(Encoding::Thrift).to_vec());
-    let imported = service.accounts.import(&name, line.password_hash, profile);
-    Ok((imported.await?, name.id))
+    Ok(Wanted {
+        line: number,
+        name,
+        password_hash: line.password_hash,
+        profile: profile.map_or_else(Vec::new, |bean| bean.encode_payload(Encoding::Thrift).to_vec()),
+    })
 }
 
 fn account_of(service: &Service, line: &Line) -> Result<LoginName, Problem> {

@@ -14,7 +14,7 @@ use axum::http::StatusCode;
 use futures::future::join;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tim_node_service::Principal;
+use tim_node_service::{Principal, RoomList};
 use utoipa::ToSchema;
 
 /// A new invitation link.
@@ -60,10 +60,7 @@ pub(super) async fn list(
     Path(room): Path<RoomRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = caller.room("room", &room).await?;
-    let work = async { Ok(caller.service.invitees(&room).await?) };
-    let invitees = caller.read("list_room_invitations", work).await?;
-    accounts(&caller, &invitees, page).await
+    accounts(&caller, "list_room_invitations", &room, RoomList::Invited, page).await
 }
 
 /// Accepts an account's invitation to a room.

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::RoomOperation;
 use tim_core::id::AccountId;
-use tim_node_service::Principal;
+use tim_node_service::{Principal, RoomList};
 use tim_wire::TimRoomBean;
 use utoipa::{IntoParams, ToSchema};
 
@@ -127,7 +127,7 @@ pub(super) struct Cancellation {
     remove_members: Option<bool>,
 }
 
-/// A page of accounts.
+/// A page of accounts. The pages have an arbitrary but fixed order.
 #[derive(Debug, Serialize, ToSchema)]
 pub(super) struct Accounts {
     /// The IDs on this page.
@@ -150,16 +150,34 @@ pub(super) fn page_of(all: Vec<String>, page: Page) -> Result<(Vec<String>, Opti
     Ok((listed, next))
 }
 
-/// Returns one page of those accounts in a sorted list that exist for the caller.
+/// Returns one page of those accounts in a room's list that exist for the caller.
 pub(super) async fn accounts(
     caller: &Caller<Read>,
-    sorted: &[AccountId],
+    operation: &'static str,
+    room: &RoomRef,
+    list: RoomList<'_>,
     page: Page,
 ) -> Result<Json<Accounts>, Problem> {
-    let (limit, after) = page.bounds()?;
-    let (visible, next) = caller.visible_page(sorted, after.as_deref(), limit).await?;
-    let accounts = identifiers(&visible);
-    Ok(Json(Accounts { accounts, next }))
+    let room = caller.room("room", room).await?;
+    let (limit, cursor) = page.bounds()?;
+    let after = cursor.filter(|cursor| !cursor.is_empty()).map(AccountId::new);
+    let after = after.transpose().map_err(|_| {
+        Problem::field(
+            "cursor",
+            "not the next of a previous page; omit it to start again",
+        )
+    })?;
+    let access = &caller.service.access;
+    let work = async {
+        Ok(access
+            .room_list_page(&room, list, caller.tenant(), after, limit)
+            .await?)
+    };
+    let page = caller.read(operation, work).await?;
+    Ok(Json(Accounts {
+        accounts: identifiers(&page.accounts),
+        next: page.next.map(String::from),
+    }))
 }
 
 impl RoomChange {
@@ -312,10 +330,7 @@ pub(super) async fn members(
     Path(room): Path<RoomRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = caller.room("room", &room).await?;
-    let work = rooms::members(&caller.service, &room);
-    let members = caller.read("list_room_members", work).await?;
-    accounts(&caller, &members, page).await
+    accounts(&caller, "list_room_members", &room, RoomList::Members, page).await
 }
 
 /// Lists the members of a room that an account is in.
@@ -327,10 +342,8 @@ pub(super) async fn fellow_members(
     Path((_, room)): Path<(AccountRef, RoomRef)>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = caller.room("room", &room).await?;
-    let work = async { Ok(caller.service.access.members(&room, &principal.account).await?) };
-    let members = caller.read("list_room_members", work).await?;
-    accounts(&caller, &members, page).await
+    let list = RoomList::MembersFor(&principal.account);
+    accounts(&caller, "list_room_members", &room, list, page).await
 }
 
 /// Lists the accounts banned from a room.
@@ -342,10 +355,7 @@ pub(super) async fn banned(
     Path(room): Path<RoomRef>,
     Params(page): Params<Page>,
 ) -> Result<Json<Accounts>, Problem> {
-    let room = caller.room("room", &room).await?;
-    let work = rooms::banned(&caller.service, &room);
-    let banned = caller.read("list_room_bans", work).await?;
-    accounts(&caller, &banned, page).await
+    accounts(&caller, "list_room_bans", &room, RoomList::Banned, page).await
 }
 
 /// Adds an account to a room, with or without a join request, and lifts any ban on it.

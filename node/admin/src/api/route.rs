@@ -4,6 +4,7 @@ use super::idempotency::Replayed;
 use super::identifiers::ids_in_response;
 use crate::access::names::NamesWanted;
 use crate::access::{Actor, ActorWithPeer, AdminState, Bots, Caller, Needs, Scope, WithoutIdFormat, started};
+use crate::limits::BodyKind;
 use crate::problem::Problem;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
@@ -78,6 +79,31 @@ impl Route {
     /// itself.
     pub(super) fn streaming(mut self) -> Self {
         self.is_streaming = true;
+        self
+    }
+
+    /// Lets its body hold the largest message or profile.
+    pub(super) fn with_content(self) -> Self {
+        self.with_body(BodyKind::Content)
+    }
+
+    /// Lets its body hold the longest token of a list or a search.
+    pub(super) fn with_token(self) -> Self {
+        self.with_body(BodyKind::Token)
+    }
+
+    /// Lets its body list the members of the largest room.
+    pub(super) fn with_members(self) -> Self {
+        self.with_body(BodyKind::Members)
+    }
+
+    /// Lets its body hold a full batch of accounts.
+    pub(super) fn with_batch(self) -> Self {
+        self.with_body(BodyKind::Batch)
+    }
+
+    fn with_body(mut self, kind: BodyKind) -> Self {
+        self.handler = self.handler.route_layer(Extension(kind));
         self
     }
 

@@ -32,10 +32,10 @@ macro_rules! routes {
 
 routes! {
     accounts::register:                 Admin,   OwnTenant, NoBots;
-    declarations::account:              Admin,   OwnTenant, NoBots;
-    declarations::accounts:             Admin,   OwnTenant, NoBots;
+    declarations::account:              Admin,   OwnTenant, NoBots, with_content;
+    declarations::accounts:             Admin,   OwnTenant, NoBots, with_batch;
     accounts::find:                     Read,    OwnTenant, NoBots;
-    import::import:                     Admin,   NoTenants, NoBots;
+    import::import:                     Admin,   NoTenants, NoBots, with_batch;
     bulk_import::records:               Admin,   NoTenants, NoBots;
     bulk_import::lookup:                Admin,   NoTenants, NoBots;
     bulk_import::file:                  Admin,   NoTenants, NoBots, streaming;
@@ -46,7 +46,7 @@ routes! {
     accounts::set_password:             Admin,   OwnTenant, NoBots;
     accounts::profile:                  Read,    OwnTenant, NoBots;
     accounts::peer_profile:             Read,    OwnTenant, BotAccounts;
-    accounts::change_profile:           Operate, OwnTenant, NoBots;
+    accounts::change_profile:           Operate, OwnTenant, NoBots, with_content;
     accounts::make_token:               Admin,   OwnTenant, NoBots;
     deletions::delete:                  Admin,   OwnTenant, NoBots;
     deletions::list:                    Read,    OwnTenant, NoBots;
@@ -71,9 +71,9 @@ routes! {
     bots::get_webhook:                  Read,    OwnTenant, NoBots;
     bots::set_webhook:                  Admin,   OwnTenant, NoBots;
     bots::remove_webhook:               Admin,   OwnTenant, NoBots;
-    send::send:                         Admin,   OwnTenant, AnyBot;
-    messages::tell:                     Operate, OwnTenant, NoBots;
-    messages::send_as:                  Admin,   NoTenants, NoBots;
+    send::send:                         Admin,   OwnTenant, AnyBot, with_content;
+    messages::tell:                     Operate, OwnTenant, NoBots, with_content;
+    messages::send_as:                  Admin,   NoTenants, NoBots, with_content;
     virtual_rooms::create:              Operate, OwnTenant, NoBots;
     virtual_rooms::remove:              Operate, OwnTenant, NoBots;
     rosters::friends:                   Read,    OwnTenant, NoBots;
@@ -89,9 +89,9 @@ routes! {
     rosters::block_room:                Operate, OwnTenant, NoBots;
     lists::rooms:                       Read,    OwnTenant, NoBots;
     rooms::create:                      Operate, OwnTenant, NoBots;
-    declarations::room:                 Admin,   OwnTenant, NoBots;
+    declarations::room:                 Admin,   OwnTenant, NoBots, with_members;
     rooms::find:                        Read,    OwnTenant, NoBots;
-    rooms::change:                      Operate, OwnTenant, NoBots;
+    rooms::change:                      Operate, OwnTenant, NoBots, with_content;
     rooms::cancel:                      Operate, OwnTenant, NoBots;
     deleted_rooms::erase:               Admin,   NoTenants, NoBots;
     rooms::fellow_members:              Read,    OwnTenant, BotAccounts;
@@ -104,14 +104,14 @@ routes! {
     history::of_accounts:               Admin,   OwnTenant, BotAccounts;
     history::of_member:                 Admin,   OwnTenant, BotAccounts;
     history::of_room:                   Admin,   OwnTenant, NoBots;
-    conversations::list:                Admin,   OwnTenant, BotAccounts;
+    conversations::list:                Admin,   OwnTenant, BotAccounts, with_token;
     unread::total:                      Read,    OwnTenant, NoBots;
     conversations::change_direct:       Operate, OwnTenant, NoBots;
     conversations::change_room:         Operate, OwnTenant, NoBots;
     conversations::direct_receipts:     Read,    OwnTenant, NoBots;
     conversations::room_receipts:       Read,    OwnTenant, NoBots;
-    annotations::edit:                  Admin,   OwnTenant, AnyBot;
-    annotations::edit_in_room:          Admin,   OwnTenant, AnyBot;
+    annotations::edit:                  Admin,   OwnTenant, AnyBot, with_content;
+    annotations::edit_in_room:          Admin,   OwnTenant, AnyBot, with_content;
     annotations::react:                 Admin,   OwnTenant, AnyBot;
     annotations::react_in_room:         Admin,   OwnTenant, AnyBot;
     annotations::revoke_in_room:        Operate, OwnTenant, BotAccounts;
@@ -142,11 +142,11 @@ routes! {
     attachments::usage:                 Read,    OwnTenant, NoBots;
     storage::usage:                     Read,    OwnTenant, NoBots;
     attachments::begin_upload:          Admin,   OwnTenant, AnyBot;
-    attachments::send:                  Admin,   OwnTenant, NoBots;
+    attachments::send:                  Admin,   OwnTenant, NoBots, with_content;
     attachments::of_accounts:           Admin,   OwnTenant, BotAccounts;
     attachments::of_member:             Admin,   OwnTenant, BotAccounts;
     attachments::of_room:               Admin,   OwnTenant, NoBots;
-    conversations::search:              Admin,   OwnTenant, NoBots;
+    conversations::search:              Admin,   OwnTenant, NoBots, with_token;
     streamed_messages::write:           Admin,   OwnTenant, AnyBot, streaming;
     attachments::copy:                  Admin,   OwnTenant, NoBots;
     federation::storage:                Read,    NoTenants, NoBots;

@@ -207,7 +207,7 @@ pub(crate) async fn list(service: &Service, of: &AccountId, which: List) -> Resu
         List::BlockedAccounts => accounts(service.accounts.blocked_accounts(of).await?),
         List::Rooms => rooms(service.accounts.joined_rooms(of).await?),
         List::BlockedRooms => rooms(service.accounts.blocked_rooms(of).await?),
-        List::Banned(room) => accounts(service.access.banned(&room, Some(of)).await?),
+        List::Banned(room) => accounts(service.access.banned(&room, of).await?),
     })
 }
 
@@ -237,12 +237,6 @@ pub(crate) async fn members(service: &Service, room: &RoomId) -> Result<Vec<Acco
         .stored_room_accounts(room, &[Standing::MEMBER])
         .await;
     members.map_err(Problem::database)
-}
-
-/// Returns the accounts that are banned from a room.
-pub(crate) async fn banned(service: &Service, room: &RoomId) -> Result<Vec<AccountId>, Problem> {
-    find(service, room).await?;
-    Ok(service.access.banned(room, None).await?)
 }
 
 /// Returns a page of history as the account would receive it.

@@ -19,6 +19,10 @@ const SHORT_LIST_MEMBERS: u32 = 5_000;
 forward! {
     pub fn invitations(conversation: &ConversationId, after: Option<&AccountId>, limit: usize) -> Vec<Invitation>
         => room::invitations, read(&conversation.0);
+    pub fn have_invitations(conversations: &[ConversationId]) -> Vec<bool>
+        => room::have_invitations, each(|conversation| &conversation.0[..]);
+    pub fn room_accounts_after(conversation: &ConversationId, standings: &[Standing], after: Option<&AccountId>, limit: usize)
+        -> Vec<AccountId> => room::accounts_after, read(&conversation.0);
 }
 
 impl Databases {

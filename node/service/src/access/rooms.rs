@@ -8,9 +8,22 @@ use futures::{StreamExt, TryStreamExt};
 use std::sync::Arc;
 use tim_core::conversation::{Rank, Refusal, Relation, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, RoomId};
+use tim_core::placement;
 
 /// Rooms of one query that are synchronised with the external user database concurrently.
 const ALIGNED_AT_ONCE: usize = 4;
+
+/// A banned account may also have blocked the room.
+pub(super) const BANNED: [Standing; 2] = [
+    Standing {
+        room: Relation::Blocked,
+        account: Relation::None,
+    },
+    Standing {
+        room: Relation::Blocked,
+        account: Relation::Blocked,
+    },
+];
 
 impl AccessControl {
     /// Returns a room that exists and has not been cancelled.
@@ -97,15 +110,32 @@ impl AccessControl {
     /// Returns a room's members to one of them.
     #[crate::boxed]
     pub async fn members(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
+        let count = self.room_listed_to(room, viewer).await?.members;
+        let databases = &self.runtime.databases;
+        let _turn = databases.member_list_permit(count).await;
+        let members = databases.stored_room_accounts(room, &[Standing::MEMBER]).await?;
+        self.shown_members(room, members).await
+    }
+
+    /// Returns a room if the viewer may list its members.
+    pub(super) async fn room_listed_to(&self, room: &RoomId, viewer: &AccountId) -> Result<Arc<Room>, Error> {
         if !self.exists_for(viewer, &Chat::Room(room.clone())).await?
             || (self.limits_reach() && !self.knows_room(viewer, room.clone()).await?)
         {
             return Err(Error::NoSuchRoom(None));
         }
-        let count = self.room_of_member(room, viewer).await?.members;
-        let _turn = self.runtime.databases.member_list_permit(count).await;
+        self.room_of_member(room, viewer).await
+    }
+
+    /// Keeps the members that the others see, in order.
+    pub(super) async fn shown_members(
+        &self,
+        room: &RoomId,
+        stored: Vec<AccountId>,
+    ) -> Result<Vec<AccountId>, Error> {
         let databases = &self.runtime.databases;
-        let mut members = databases.room_accounts(room, &[Standing::MEMBER]).await?;
+        let conversation = placement::room_conversation(room);
+        let mut members = databases.active_in_room(&conversation, stored).await?;
         // Not in `room_accounts`: the founder of an encrypted room would sign a member list without them.
         members.retain(|member| !databases.is_lost(member));
         Ok(members)
@@ -113,24 +143,16 @@ impl AccessControl {
 
     /// Returns the accounts banned from a room. A viewer who does not manage the room sees none.
     #[crate::boxed]
-    pub async fn banned(&self, room: &RoomId, viewer: Option<&AccountId>) -> Result<Vec<AccountId>, Error> {
+    pub async fn banned(&self, room: &RoomId, viewer: &AccountId) -> Result<Vec<AccountId>, Error> {
         let databases = &self.runtime.databases;
-        if let Some(viewer) = viewer
-            && (!self.exists_for(viewer, &Chat::Room(room.clone())).await?
-                || databases
-                    .room(room)
-                    .await?
-                    .is_none_or(|room| room.rank(viewer) < Rank::Manager))
+        if !self.exists_for(viewer, &Chat::Room(room.clone())).await?
+            || databases
+                .room(room)
+                .await?
+                .is_none_or(|room| room.rank(viewer) < Rank::Manager)
         {
             return Ok(Vec::new());
         }
-        let banned = [Relation::None, Relation::Blocked].map(|account| Standing {
-            room: Relation::Blocked,
-            account,
-        });
-        Ok(match viewer {
-            Some(_) => databases.room_accounts(room, &banned).await?,
-            None => databases.stored_room_accounts(room, &banned).await?,
-        })
+        Ok(databases.room_accounts(room, &BANNED).await?)
     }
 }

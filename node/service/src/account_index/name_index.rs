@@ -24,7 +24,7 @@ const BATCH: usize = 100;
 /// The pause before another attempt to begin the first pass.
 const POLL: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(10);
-/// The interval while no tenant has the directory, and the job can only have terms to delete.
+/// The interval while no names are indexed, and the job can only have terms to delete.
 const IDLE_INTERVAL: Duration = Duration::from_mins(5);
 /// For this long after a change of the settings, a node that starts may have run with the former ones.
 const ROLLOUT_MS: i64 = 86_400_000;
@@ -57,7 +57,7 @@ impl AccountIndex {
         {
             sleep(POLL).await;
         }
-        let interval = if self.runtime.config.has_directory() {
+        let interval = if self.runtime.config.has_name_index() {
             INTERVAL
         } else {
             IDLE_INTERVAL
@@ -98,6 +98,10 @@ impl AccountIndex {
         let rewind_epoch = databases.rewind_epoch().to_be_bytes();
         let mut parts = vec![flags.as_slice(), rewind_epoch.as_slice()];
         parts.extend(exceptions);
+        if config.admin.index_names {
+            // No domain is this part, because it is not UTF-8.
+            parts.push(b"\xffadmin.index_names");
+        }
         job::key(databases.store(), &parts)
     }
 
@@ -106,7 +110,7 @@ impl AccountIndex {
         let stored = self.runtime.databases.name_scan().await?;
         let settings = self.settings_hash();
         let now_ms = clock::wall_ms();
-        let is_on = self.runtime.config.has_directory();
+        let is_on = self.runtime.config.has_name_index();
         let current = stored.filter(|scan| scan.settings == settings);
         let is_due = match current {
             Some(scan) if is_starting => now_ms - scan.changed_ms < ROLLOUT_MS,
@@ -203,8 +207,9 @@ impl AccountIndex {
     }
 
     fn terms_of(&self, candidate: &Candidate) -> BTreeSet<Term> {
-        let tenant = self.directory_tenant(candidate.tenant.as_ref());
-        let (Some(bearer), Some(tenant), Some(name)) = (candidate.bearer(), tenant, &candidate.name) else {
+        let bearer = candidate.bearer();
+        let tenant = bearer.and_then(|bearer| self.indexed_tenant(bearer, candidate.tenant.as_ref()));
+        let (Some(bearer), Some(tenant), Some(name)) = (bearer, tenant, &candidate.name) else {
             return BTreeSet::new();
         };
         let store = self.runtime.databases.store();

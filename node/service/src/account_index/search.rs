@@ -101,7 +101,8 @@ impl AccountIndex {
     pub(crate) fn require_enabled(&self, caller: &Principal) -> Result<(), Error> {
         self.accounts
             .refuse_address(&caller.account, "searching the directory")?;
-        if self.directory_tenant(Some(caller.tenant())).is_none() {
+        let tenant = self.name_space(Some(caller.tenant())).unwrap_or_default();
+        if !self.has_directory(&tenant) {
             let detail = "the directory is disabled (directory.enabled): ask an administrator to enable it";
             return Err(Error::refused(ErrorCode::Interface, &REFUSED_BY_A_RULE, detail));
         }
@@ -154,7 +155,7 @@ impl AccountIndex {
         selection: Selection<'_>,
     ) -> Result<Page<ListedAccount>, Error> {
         let source = if kind == Kind::People
-            && let Some(tenant) = self.directory_tenant(selection.tenant)
+            && let Some(tenant) = self.indexed_tenant(Bearer::Person, selection.tenant)
             && self.refresh_names().await
         {
             self.term_source(Bearer::Person, &tenant, query)
@@ -219,19 +220,24 @@ impl AccountIndex {
         })
     }
 
-    /// Returns the tenant whose directory has a domain's names, unless that is off. Without tenants, all
-    /// domains share one.
-    pub(super) fn directory_tenant(&self, domain: Option<&Tenant>) -> Option<Tenant> {
-        let tenant = if self.access.has_tenants() {
-            domain?.clone()
+    /// Returns the tenant under which the index has a domain's people or rooms, if it has them.
+    pub(super) fn indexed_tenant(&self, bearer: Bearer, domain: Option<&Tenant>) -> Option<Tenant> {
+        let is_for_administrators = bearer == Bearer::Person && self.runtime.config.admin.index_names;
+        self.name_space(domain)
+            .filter(|tenant| is_for_administrators || self.has_directory(tenant))
+    }
+
+    /// Without tenants, all domains share one directory.
+    fn name_space(&self, domain: Option<&Tenant>) -> Option<Tenant> {
+        if self.access.has_tenants() {
+            domain.cloned()
         } else {
-            Tenant::default()
-        };
-        self.runtime
-            .config
-            .directory_of(tenant.as_str())
-            .enabled
-            .then_some(tenant)
+            Some(Tenant::default())
+        }
+    }
+
+    fn has_directory(&self, tenant: &Tenant) -> bool {
+        self.runtime.config.directory_of(tenant.as_str()).enabled
     }
 
     fn term_source(&self, bearer: Bearer, tenant: &Tenant, query: &NameQuery) -> Source<'static> {

@@ -23,7 +23,11 @@ impl Accounts {
     /// Returns those of `others` that are among an account's [friends](Self::friends), without reading its
     /// whole list.
     #[crate::boxed]
-    pub(crate) async fn friends_among(&self, account: &AccountId, others: &[AccountId]) -> Result<Vec<AccountId>, Error> {
+    pub(crate) async fn friends_among(
+        &self,
+        account: &AccountId,
+        others: &[AccountId],
+    ) -> Result<Vec<AccountId>, Error> {
         if let Some(external) = self.external_roster(account).await {
             let mut friends = external?;
             friends.retain(|friend| others.contains(friend));

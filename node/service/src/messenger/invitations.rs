@@ -416,18 +416,6 @@ impl Service {
         claims.or_else(|| attachment::open_ticket(self.runtime.databases.store(), ticket))
     }
 
-    /// Returns the accounts with an open invitation to a room, for administrators. It includes the suspended
-    /// ones.
-    #[crate::boxed]
-    pub async fn invitees(&self, room: &RoomId) -> Result<Vec<AccountId>, Error> {
-        self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
-        Ok(self
-            .runtime
-            .databases
-            .stored_room_accounts(room, &[Standing::INVITED])
-            .await?)
-    }
-
     /// Returns the principal's standing in a room that has not been cancelled.
     async fn standing(&self, principal: &Principal, room: &RoomId) -> Result<Standing, Error> {
         self.accounts.refuse_room_changes(&principal.account)?;

@@ -114,7 +114,10 @@ impl SendPath {
         // that has no room for strangers either.
         let rows_max = limit as usize + UNCOUNTED_ROOMS_MAX;
         let page = databases.list_page(blocked, None, rows_max).await?;
-        let peers = page.iter().filter(|listed| matches!(listed.what, Listed::Direct(_))).count();
+        let peers = page
+            .iter()
+            .filter(|listed| matches!(listed.what, Listed::Direct(_)))
+            .count();
         let exceeds = peers >= limit as usize || page.len() == rows_max;
         if exceeds {
             self.runtime

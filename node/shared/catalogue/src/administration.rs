@@ -77,9 +77,9 @@ causes! {
         name: "body_too_large",
         reason: "BodyTooLarge",
         what: "The admin API request body is too large.",
-        why: "It exceeds admin.body_bytes_max, or the fixed limit of a bulk import's batch.",
+        why: "It exceeds admin.body_bytes_max, or the higher limit of a route for messages, members or batches.",
         meaning: "Nothing was changed.",
-        remedy: "split the request, or raise admin.body_bytes_max",
+        remedy: "shorten the request, or raise admin.body_bytes_max",
         severity: Stays,
     }
 

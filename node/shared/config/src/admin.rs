@@ -99,17 +99,22 @@ pub struct Admin {
     /// Whether the admin APIs of upstream tim issue a login token, or reset a password, by the login name of
     /// an account that a user has registered. Anyone who may register can choose such a name.
     pub tim_api_accepts_registered_names: bool,
+    /// Indexes people's display names also without the directory, so that an administrator's search reads only
+    /// its matches. A reader of the databases can then guess names.
+    pub index_names: bool,
     /// Maximum concurrent admin WebSocket connections. Further callers are asked to retry.
     pub websockets_max: u32,
     /// Rate limit on failed authentications per IP address, per minute. Above it, passwords and user-chosen
     /// tokens from that address are temporarily rejected; randomly generated tokens still work. 0 disables
     /// the limit.
     pub failed_authentications_per_address_per_minute: u32,
-    /// Maximum request body size, in bytes.
+    /// Maximum request body size, in bytes. Routes for messages, profiles, a room's members and batches of
+    /// accounts also accept what their own limits need.
     pub body_bytes_max: u32,
     /// Maximum concurrent requests. Further callers are asked to retry.
     pub requests_max: u32,
-    /// Request timeout, in milliseconds.
+    /// Request timeout, in milliseconds. A list of members or a batch of accounts above `body_bytes_max` gets
+    /// four times as long.
     pub request_timeout_millis: u64,
     /// Tokens for `/api/v1`, in addition to those in `tokens_file`. Each `[[admin.tokens]]` has a `name`, a
     /// `role` (`read`, `operate`, `admin`), a `sha256` and optionally a `tenant`. Generate entries with
@@ -129,6 +134,7 @@ impl Default for Admin {
             tim_2_0_api: false,
             tim_2_1_websocket: false,
             tim_api_accepts_registered_names: false,
+            index_names: false,
             websockets_max: 64,
             failed_authentications_per_address_per_minute: 20,
             body_bytes_max: 128 << 10,

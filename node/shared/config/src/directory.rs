@@ -74,10 +74,10 @@ impl NodeConfig {
         own.unwrap_or(&self.directory)
     }
 
-    /// Returns whether any tenant has the directory.
+    /// Returns whether any tenant's names are indexed, for the directory or for administrators.
     #[must_use]
-    pub fn has_directory(&self) -> bool {
-        self.directories().any(|directory| directory.enabled)
+    pub fn has_name_index(&self) -> bool {
+        self.admin.index_names || self.directories().any(|directory| directory.enabled)
     }
 
     /// Returns whether the people of any tenant see each other's presence.

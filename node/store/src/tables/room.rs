@@ -18,8 +18,11 @@ use crate::sql::keys::RowKey;
 use crate::sql::seal::Place;
 use crate::sql::store::Database;
 
-pub use invitations::invitations;
-pub use load::{StandingQuery, accounts, accounts_for_home, members, members_of_each, quiet_runs, standings};
+pub use invitations::{have_invitations, invitations};
+pub use load::{
+    StandingQuery, accounts, accounts_after, accounts_for_home, members, members_after, members_of_each,
+    members_within, quiet_runs, standings,
+};
 pub(crate) use load::{find_by, found, member_rows, members_by, members_found, query, quiet_runs_in};
 
 /// The encrypted part of a member's row. Fields that were added later follow it and may be missing: the

@@ -154,7 +154,12 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
         json!(everybody)
     );
     let first = people.sees(&format!("{path}/members?limit=1"), "next").await;
-    assert_eq!(first, json!(everybody[0]));
+    let rest = format!("{path}/members?cursor={}", first.as_str().unwrap());
+    let others = Vec::from_iter(everybody.iter().filter(|member| first != **member));
+    assert_eq!(
+        (people.sees(&rest, "accounts").await, others.len()),
+        (json!(others), 2)
+    );
     let rooms_of = format!("/accounts/{bob}/rooms");
     assert_eq!(people.sees(&rooms_of, "rooms").await, json!([room]));
 

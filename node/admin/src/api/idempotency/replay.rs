@@ -78,7 +78,7 @@ impl<T: DeserializeOwned + PartialSchema> FromRequest<AdminState> for Replayable
 
     async fn from_request(request: Request, state: &AdminState) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = limits::body(body, state).await?;
+        let bytes = limits::route_body(&parts.extensions, body, state).await?;
         let replay = Replay::new(&parts, bytes.clone())?;
         let Body(given) = Body::<T>::from_request(Request::from_parts(parts, bytes.into()), state).await?;
         Ok(Self(replay, given))

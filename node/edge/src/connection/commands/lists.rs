@@ -73,7 +73,7 @@ async fn read(
         ),
         _ => (
             node_kind::BANNED_MEMBERS,
-            accounts(service.access.banned(&named(Error::Invalid)?, Some(own)).await?),
+            accounts(service.access.banned(&named(Error::Invalid)?, own).await?),
         ),
     };
     let node = room.filter(|_| matches!(ntype, node_kind::ROOM_USERS | node_kind::BANNED_MEMBERS));

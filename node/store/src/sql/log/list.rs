@@ -141,7 +141,7 @@ impl Reading {
 
 /// Wraps a query with its own order and limit for a `UNION ALL`. MySQL would copy a derived table's large
 /// values to disk.
-pub(super) fn subquery(engine: Engine, text: &str) -> String {
+pub(crate) fn subquery(engine: Engine, text: &str) -> String {
     match engine {
         Engine::Sqlite => format!("SELECT * FROM ({text}) page"),
         Engine::Postgres | Engine::MySql => format!("({text})"),

@@ -66,6 +66,17 @@ pub const STEPS: &[Step] = &[
             condition: crate::sql::log::OUTSIDE_HISTORY,
         },
     },
+    // For pages of bans and invitations. It begins with `standing`, so that no search for one member can use
+    // it. No query depends on it, and every release can write to it.
+    Step {
+        name: "o0005_index_standings",
+        table: "tim_room_member",
+        level: FeatureLevel::FLOOR,
+        change: Change::Index {
+            name: "tim_room_member_standing",
+            columns: "standing, slot, conversation, account",
+        },
+    },
 ];
 
 /// Interval between the log lines of a running backfill.

@@ -3,7 +3,9 @@
 use tim_core::conversation::{Invitation, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch};
 
-use super::load::room_page;
+use super::load::{room_page, wanted_rooms};
+use crate::sql::admit::Admitted;
+use crate::sql::entity::ROOM_MEMBER;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::log::{self, Content};
@@ -26,11 +28,33 @@ pub async fn invitations(
                 transaction,
                 conversation,
                 epoch,
-                &[Standing::INVITED],
+                Some(&[Standing::INVITED]),
                 (behind, limit),
             );
             let rows = page.await?.into_iter().map(|(_, row)| row).collect();
             invitations_of(transaction, conversation, rows).await
+        })
+        .await
+}
+
+/// Returns whether each conversation is a room with an open invitation.
+pub async fn have_invitations(
+    database: &Database,
+    conversations: &[(ConversationId, Epoch)],
+) -> Result<Vec<Admitted<bool>>, StoreError> {
+    let wanted = &wanted_rooms(database, conversations);
+    let invited = &format!(
+        " AND t.standing = {} GROUP BY k.place",
+        Standing::INVITED.to_byte()
+    );
+    database
+        .read(async |transaction| {
+            let counts = transaction.admit_rows::<bool, u64, 1>(wanted, &ROOM_MEMBER, "COUNT(*)", invited);
+            let (rows, mut found) = counts.await?;
+            for (index, _) in rows {
+                found[index] = Ok(true);
+            }
+            Ok(found)
         })
         .await
 }

@@ -5,12 +5,13 @@ use tim_core::conversation::{QuietRuns, Room, RoomMember, Standing};
 use tim_core::id::{AccountId, ConversationId, Epoch};
 use tim_core::placement;
 
-use super::{decode, decode_member, decode_members};
+use super::{MemberColumns, decode, decode_member, decode_members};
 use crate::sql::admit::{Admitted, Wanted, admit_rows_text};
 use crate::sql::entity::{ROOM, ROOM_MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
+use crate::sql::log::subquery;
 use crate::sql::param::params;
 use crate::sql::queries::Query;
 use crate::sql::state_cache::{Cached, SENDERS_MAX};
@@ -38,7 +39,10 @@ pub async fn accounts(
     epoch: Epoch,
     standings: &[Standing],
 ) -> Result<Vec<AccountId>, StoreError> {
-    room_rows(database, conversation, epoch, standings, |member| member.account).await
+    room_rows(database, conversation, epoch, Some(standings), |member| {
+        member.account
+    })
+    .await
 }
 
 /// Returns the members of a room that its home has just opened. Their rows join its cached state, so that
@@ -60,7 +64,7 @@ pub async fn accounts_for_home(
         }
         member.account
     };
-    let accounts = room_rows(database, conversation, epoch, &[Standing::MEMBER], keep).await?;
+    let accounts = room_rows(database, conversation, epoch, Some(&[Standing::MEMBER]), keep).await?;
     if let (Some(cache), Some(Cached { state, .. })) = (cache, cached) {
         cache.extend(rewind_epoch, [(*conversation, Cached { state, senders })]);
     }
@@ -73,15 +77,89 @@ pub async fn members(
     conversation: &ConversationId,
     epoch: Epoch,
 ) -> Result<Vec<RoomMember>, StoreError> {
-    let standings: Vec<Standing> = (0..=u8::MAX).filter_map(Standing::from_byte).collect();
-    room_rows(database, conversation, epoch, &standings, |member| member).await
+    room_rows(database, conversation, epoch, None, |member| member).await
+}
+
+/// Returns up to `limit` accounts that have one of `standings` and follow `after`, which need not have a row.
+/// The order is fixed, but has no meaning.
+pub async fn accounts_after(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    standings: &[Standing],
+    after: Option<&AccountId>,
+    limit: usize,
+) -> Result<Vec<AccountId>, StoreError> {
+    let behind = after.map(|account| database.keys().account(account));
+    let page = database
+        .read(async |transaction| {
+            room_page(transaction, conversation, epoch, Some(standings), (behind, limit)).await
+        })
+        .await?;
+    Ok(page.into_iter().map(|(_, member)| member.account).collect())
+}
+
+/// Returns a page of [`members`], each with the key that the next page can follow.
+pub async fn members_after(
+    database: &Database,
+    epoch: Epoch,
+    conversation: &ConversationId,
+    after: Option<[u8; 16]>,
+    limit: usize,
+) -> Result<Vec<([u8; 16], RoomMember)>, StoreError> {
+    database
+        .read(async |transaction| room_page(transaction, conversation, epoch, None, (after, limit)).await)
+        .await
+}
+
+/// Returns the [`members`] of each room with one query, or `None` for all if they may exceed `rows_max`.
+pub async fn members_within(
+    database: &Database,
+    rooms: &[(ConversationId, Epoch)],
+    rows_max: usize,
+) -> Result<Vec<Admitted<Option<Vec<RoomMember>>>>, StoreError> {
+    let wanted = &wanted_rooms(database, rooms);
+    let limit = &format!(" LIMIT {}", rows_max + 1);
+    database
+        .read(async |transaction| {
+            let columns = "t.account, t.standing, t.sealed";
+            let rows = transaction.admit_rows::<Option<Vec<RoomMember>>, MemberColumns, 1>(
+                wanted,
+                &ROOM_MEMBER,
+                columns,
+                limit,
+            );
+            let (rows, mut found) = rows.await?;
+            // Rows of refused rooms count towards the limit and are then removed, which would hide that it
+            // was reached.
+            if rows.len() > rows_max || found.iter().any(Result::is_err) {
+                return Ok(found);
+            }
+            found.fill(Ok(Some(Vec::new())));
+            for (index, columns) in rows {
+                if let Ok(Some(members)) = &mut found[index] {
+                    members.push(decode_member(database, &wanted[index].keys[0], columns)?);
+                }
+            }
+            Ok(found)
+        })
+        .await
+}
+
+pub(super) fn wanted_rooms(database: &Database, rooms: &[(ConversationId, Epoch)]) -> Vec<Wanted<1>> {
+    let wanted = rooms.iter().map(|(room, epoch)| Wanted {
+        slot: placement::slot(&room.0),
+        epoch: *epoch,
+        keys: [database.keys().conversation(room)],
+    });
+    wanted.collect()
 }
 
 async fn room_rows<T>(
     database: &Database,
     conversation: &ConversationId,
     epoch: Epoch,
-    standings: &[Standing],
+    standings: Option<&[Standing]>,
     mut keep: impl FnMut(RoomMember) -> T,
 ) -> Result<Vec<T>, StoreError> {
     let mut accounts = Vec::new();
@@ -128,32 +206,42 @@ pub async fn standings(
         .await
 }
 
+/// Without `standings`, it returns rows of any standing.
 pub(super) async fn room_page(
     transaction: &mut Transaction,
     id: &ConversationId,
     epoch: Epoch,
-    standings: &[Standing],
+    standings: Option<&[Standing]>,
     (behind, limit): (Option<RowKey>, usize),
 ) -> Result<Vec<(RowKey, RoomMember)>, StoreError> {
     transaction.admit_one(&id.0, epoch, Access::Read).await?;
     let conversation = transaction.database.keys().conversation(id);
-    let codes: Vec<String> = standings
-        .iter()
-        .map(|standing| standing.to_byte().to_string())
-        .collect();
-    let text = format!(
-        "SELECT r.account, r.standing, r.sealed FROM tim_room_member r \
-         WHERE r.slot = ? AND r.conversation = ? AND r.account > ? AND r.standing IN ({}) \
-         ORDER BY r.account LIMIT {limit}",
-        codes.join(", ")
-    );
-    let values = params![
-        placement::slot(&id.0),
-        conversation,
-        // The empty key precedes all others.
-        behind.map_or_else(Vec::new, |key| key.to_vec())
-    ];
-    let rows = transaction.query(ROOM_MEMBER.select(), &text, values).await?;
+    let select = |filter: &str| {
+        format!(
+            "SELECT r.account, r.standing, r.sealed FROM tim_room_member r \
+             WHERE r.slot = ? AND r.conversation = ? AND r.account > ?{filter} ORDER BY r.account LIMIT {limit}"
+        )
+    };
+    let with = |standing: &Standing| select(&format!(" AND r.standing = {}", standing.to_byte()));
+    let text = match standings {
+        None => select(""),
+        Some([]) => return Ok(Vec::new()),
+        Some([standing]) => with(standing),
+        // With `IN`, no index would have the order, and a rare standing would cost all members.
+        Some(several) => {
+            let part = |standing: &Standing| subquery(transaction.engine(), &with(standing));
+            Vec::from_iter(several.iter().map(part)).join(" UNION ALL ")
+        }
+    };
+    // The empty key precedes all others.
+    let behind = behind.map_or_else(Vec::new, |key| key.to_vec());
+    let mut values = Vec::new();
+    for _ in 0..standings.map_or(1, <[Standing]>::len) {
+        values.extend(params![placement::slot(&id.0), conversation, behind.clone()]);
+    }
+    let mut rows: Vec<MemberColumns> = transaction.query(ROOM_MEMBER.select(), &text, values).await?;
+    rows.sort_unstable_by_key(|row| row.0);
+    rows.truncate(limit);
     decode_members(&transaction.database, &conversation, rows)
 }
 
@@ -278,12 +366,7 @@ pub async fn members_of_each(
     database: &Database,
     rooms: &[(ConversationId, Epoch)],
 ) -> Result<Vec<Admitted<Vec<AccountId>>>, StoreError> {
-    let wanted = rooms.iter().map(|(room, epoch)| Wanted {
-        slot: placement::slot(&room.0),
-        epoch: *epoch,
-        keys: [database.keys().conversation(room)],
-    });
-    let wanted = &wanted.collect::<Vec<_>>();
+    let wanted = &wanted_rooms(database, rooms);
     database
         .transact(Access::Read, async |transaction| {
             let columns = "t.account, t.standing, t.sealed";

@@ -8,7 +8,7 @@ use tim_config::text::{self, UTF8_BOM};
 
 /// Maximum lines per batch. Each is one transaction on the node, which limits a call to 15 seconds.
 const LINES_MAX: usize = 500;
-/// Maximum bytes per batch; below the default of `admin.body_bytes_max`.
+/// Maximum bytes per batch; below the default of `admin.body_bytes_max`, which limits it in 0.8.0.
 const BYTES_MAX: usize = 96 << 10;
 /// Maximum length of a line.
 const LINE_BYTES_MAX: usize = 64 << 10;
