@@ -40,6 +40,11 @@ pub struct AccessControl {
     known_rooms: reach::KnownRooms,
 }
 
+/// Returns the history of a direct conversation that an account is entitled to, given its member row.
+pub(crate) fn entitled_in_direct(member: Option<&RoomMember>) -> Visibility {
+    Visibility::after(member.map_or(Seq(0), |row| row.windows.floor()))
+}
+
 impl AccessControl {
     pub(crate) fn new(runtime: &Arc<Runtime>, accounts: &Arc<Accounts>) -> Self {
         Self {
@@ -111,9 +116,7 @@ impl AccessControl {
             .history_reader(&conversation, account)
             .await?;
         let entitled = match (chat, &reader.room, &reader.member) {
-            (Chat::Peer(_), _, member) => {
-                Visibility::after(member.as_ref().map_or(Seq(0), |row| row.windows.floor()))
-            }
+            (Chat::Peer(_), _, member) => entitled_in_direct(member.as_ref()),
             (_, Some(room), Some(member)) if !room.cancelled && member.standing.is_member() => {
                 Visibility::of(room, member)
             }

@@ -7,6 +7,7 @@
 mod conversations;
 mod cursor;
 mod output;
+mod preload;
 mod readers;
 mod records;
 
@@ -44,26 +45,19 @@ impl Service {
             after: cursor.after(),
             limit: SUBJECTS_MAX,
         };
-        let next = match STAGES[cursor.stage] {
+        let (stop, next) = match STAGES[cursor.stage] {
             Kind::Rooms => {
                 let page = self.account_index.rooms(selection).await?;
-                for listed in &page.items {
-                    if let Some(resume) = output.room(&listed.room, cursor.within(listed.position)).await? {
-                        return Ok(output.finish(Some(cursor.inside(listed.position, resume))));
-                    }
-                }
-                page.next
+                (output.rooms(&page.items, cursor).await?, page.next)
             }
             kind => {
                 let page = self.account_index.accounts(kind, selection).await?;
-                for listed in &page.items {
-                    if let Some(resume) = output.account(listed, cursor.within(listed.position)).await? {
-                        return Ok(output.finish(Some(cursor.inside(listed.position, resume))));
-                    }
-                }
-                page.next
+                (output.accounts(&page.items, cursor).await?, page.next)
             }
         };
+        if stop.is_some() {
+            return Ok(output.finish(stop));
+        }
         Ok(output.finish(Some(cursor.behind(next)).filter(|next| next.stage < STAGES.len())))
     }
 

@@ -31,7 +31,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Without consent there are few invitations or none, so only their use checks them.
-fn has_invitations(runtime: &Runtime) -> bool {
+pub(crate) fn has_invitations(runtime: &Runtime) -> bool {
     runtime.config.rooms.invitations_need_consent
 }
 

@@ -25,6 +25,12 @@ forward! {
         => deletion::pending, read(account.as_bytes());
     pub fn detach_from_chat(conversation: &ConversationId) -> ()
         => erase::detach_from_chat, write(&conversation.0);
+    pub fn detach_from_all(conversations: &[ConversationId], account: &AccountId, announce_ns: Option<i64>) -> Vec<bool>
+        => erase::detach_all, each(|conversation| &conversation.0[..]);
+    pub fn erase_from_all(conversations: &[ConversationId], deletion: &Deletion) -> Vec<bool>
+        => erase::erase_all, each(|conversation| &conversation.0[..]);
+    pub fn remove_listings(account: &AccountId, conversations: &[ConversationId]) -> Removal
+        => erase::remove_listings, write(account.as_bytes());
     pub fn erase_entries(conversation: &ConversationId, deletion: &Deletion, behind: Seq) -> erase::ErasedPage
         => erase::entries, write(&conversation.0);
     pub fn erase_room_details(conversation: &ConversationId, behind: Seq) -> Option<Seq>

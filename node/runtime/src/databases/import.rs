@@ -4,11 +4,12 @@ use super::Databases;
 use super::forward::forward;
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::conversation::import::{Runs, Verdict};
+use tim_core::conversation::import::Verdict;
 use tim_core::conversation::{Entry, RoomMember};
 use tim_core::id::{AccountId, ConversationId, Seq};
+use tim_store::history::{self, OwnRows};
 use tim_store::import::{self, ConversationImport, Gap, ImportOptions};
-use tim_store::{Account, Block, account, room};
+use tim_store::{Account, AccountList, Block, account, backlog, room, roster};
 
 /// Most conversations in one transaction, which locks them all.
 const CONVERSATIONS_PER_TRANSACTION: usize = 512;
@@ -24,7 +25,12 @@ forward! {
         => account::kept_senders, each(AccountId::as_bytes);
     pub fn imported_within(gaps: &[Gap]) -> Vec<Vec<Seq>>
         => import::imported_within, each(|gap| &gap.conversation.0[..]);
-    pub fn imported_runs(conversation: &ConversationId) -> Runs => import::runs, read(&conversation.0);
+    pub fn own_rows(readers: &[(ConversationId, AccountId)]) -> Vec<OwnRows>
+        => history::own_rows, each(|reader| &reader.0.0[..]);
+    pub fn room_members_within(rooms: &[ConversationId], rows_max: usize) -> Vec<Option<Vec<RoomMember>>>
+        => room::members_within, each(|room| &room.0[..]);
+    pub fn room_members_after(room: &ConversationId, after: Option<[u8; 16]>, limit: usize)
+        -> Vec<([u8; 16], RoomMember)> => room::members_after, read(&room.0);
     pub fn count_outside_history(gap: &Gap) -> u64
         => import::count_outside_history, read(&gap.conversation.0);
     pub fn newest_friend_request(conversation: &ConversationId) -> Option<Entry>
@@ -32,12 +38,41 @@ forward! {
 }
 
 impl Databases {
-    /// See [`tim_store::room::members`].
+    /// Returns the lists of accounts, unless those of one query may have more than `rows_max` rows.
     #[crate::boxed]
-    pub async fn all_room_members(&self, room: &ConversationId) -> Result<Vec<RoomMember>, Report> {
-        self.at(&room.0, false, |database, epoch| async move {
-            room::members(&database, room, epoch).await
-        })
+    pub async fn lists_within(
+        &self,
+        accounts: &[AccountId],
+        rows_max: usize,
+    ) -> Result<Option<Vec<AccountList>>, Report> {
+        let lists: Vec<Option<AccountList>> = self
+            .of_each(accounts, AccountId::as_bytes, |database, asked| async move {
+                let found = roster::lists_within(&database, &asked, Some(rows_max)).await;
+                found.map(|found| match found {
+                    Some(lists) => Vec::from_iter(lists.into_iter().map(|list| list.map(Some))),
+                    None => vec![Ok(None); asked.len()],
+                })
+            })
+            .await?;
+        Ok(lists.into_iter().collect())
+    }
+
+    /// Returns up to the given number of each conversation's entries, from its first position on. See
+    /// [`backlog::first_entries`] for why a result can be shorter.
+    #[crate::boxed]
+    pub async fn log_beginnings(&self, logs: &[(ConversationId, u64)]) -> Result<Vec<Vec<Entry>>, Report> {
+        self.of_each(
+            logs,
+            |(conversation, _)| &conversation.0[..],
+            |database, logs| async move {
+                let mut ranges = Vec::with_capacity(logs.len());
+                for ((conversation, count), epoch) in logs {
+                    ranges.push((conversation, epoch, Seq(0), count));
+                }
+                let found = backlog::first_entries(&database, &ranges).await;
+                found.map(|pages| Vec::from_iter(pages.into_iter().map(Ok)))
+            },
+        )
         .await
     }
 

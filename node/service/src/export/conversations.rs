@@ -1,23 +1,56 @@
 //! Reads the relations and messages of accounts and rooms. Each method returns where it has stopped if the
 //! page is full.
 
-use super::cursor::Resume;
-use super::output::{Output, PAGE_BYTES, Party};
+use super::cursor::{Cursor, Resume};
+use super::output::{Output, Party};
+use super::preload::Upcoming;
 use super::records;
-use crate::account_index::ListedAccount;
-use crate::chat::{Chat, PAGE_MESSAGES_MAX, Visibility};
+use crate::access::entitled_in_direct;
+use crate::account_index::{ListedAccount, ListedRoom};
+use crate::chat::{PAGE_MESSAGES_MAX, Visibility};
 use crate::content::allow_list::is_encrypted;
 use crate::error::Error;
 use crate::history::item::item;
 use std::collections::{BTreeMap, BTreeSet};
-use tim_core::conversation::{Entry, Prefix, Room};
+use tim_core::conversation::{Entry, Prefix, Relations, Room};
+use tim_core::device::sign_on::SignOns;
 use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::inbox::HistoryRange;
 use tim_core::placement;
 use tim_import_format::{Attachment, Reaction, Record, Time};
-use tim_store::{Annotated, Listed, PageShape};
+use tim_store::{AccountList, Annotated, Listed};
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::extension::message::ATTACHMENT;
+
+/// The most rows of the lists that are read together.
+const LIST_ROWS_MAX: usize = 8_192;
+
+/// An account with its direct conversations.
+struct Person<'a> {
+    listed: &'a ListedAccount,
+    /// `None` unless an earlier page has begun it.
+    resume: Option<Resume>,
+    peers: BTreeMap<ConversationId, AccountId>,
+}
+
+impl<'a> Person<'a> {
+    fn new(listed: &'a ListedAccount, list: AccountList, cursor: Cursor) -> Self {
+        let me = &listed.account.id;
+        let mut peers = BTreeMap::from([(placement::direct_conversation(me, me), me.clone())]);
+        for entry in list.conversations {
+            if let Listed::Direct(peer) = entry.what
+                && !peer.is_reserved()
+            {
+                peers.insert(entry.conversation, peer);
+            }
+        }
+        Self {
+            listed,
+            resume: cursor.within(listed.position),
+            peers,
+        }
+    }
+}
 
 #[derive(Clone, Copy)]
 enum Between<'a> {
@@ -30,6 +63,7 @@ fn start_of(conversation: ConversationId) -> Resume {
         conversation,
         after: Mid(0),
         member: None,
+        member_key: None,
     }
 }
 
@@ -45,68 +79,160 @@ fn cleared_by_all(views: &[Visibility]) -> Prefix {
 
 impl Output<'_> {
     #[crate::boxed]
-    pub(super) async fn account(
+    pub(super) async fn accounts(
         &mut self,
-        listed: &ListedAccount,
-        resume: Option<Resume>,
-    ) -> Result<Option<Resume>, Error> {
-        let me = &listed.account.id;
-        let runtime = &self.service.runtime;
-        let mut peers = BTreeMap::from([(placement::direct_conversation(me, me), me.clone())]);
-        for entry in runtime.databases.listed(me).await? {
-            if let Listed::Direct(peer) = entry.what
-                && !peer.is_reserved()
-            {
-                peers.insert(entry.conversation, peer);
+        page: &[ListedAccount],
+        cursor: Cursor,
+    ) -> Result<Option<Cursor>, Error> {
+        let databases = &self.service.runtime.databases;
+        let ids = Vec::from_iter(page.iter().map(|listed| listed.account.id.clone()));
+        if let Some(lists) = databases.lists_within(&ids, LIST_ROWS_MAX).await? {
+            let mut people = Vec::with_capacity(page.len());
+            for (listed, list) in page.iter().zip(lists) {
+                people.push(Person::new(listed, list, cursor));
+            }
+            return self.people(&people, cursor).await;
+        }
+        // Lists of this length fill their own batches.
+        for listed in page {
+            let list = databases.list_of(&listed.account.id).await?;
+            let people = [Person::new(listed, list, cursor)];
+            let stop = self.people(&people, cursor).await?;
+            if stop.is_some() {
+                return Ok(stop);
             }
         }
-        self.meet(peers.values().cloned().collect::<BTreeSet<_>>())
-            .await?;
-        if resume.is_none() {
-            let sign_ons = runtime.databases.device_list(me).await?.sign_ons;
-            self.add(records::account(&runtime.ids, listed, &sign_ons));
-            self.count_waiting(placement::system_conversation(me), me, Seq(0))
-                .await?;
-            let conversations = Vec::from_iter(peers.keys().copied());
-            let states = runtime.databases.conversation_states(&conversations).await?;
-            for (peer, state) in peers.values().zip(states) {
-                match (self.party(peer), records::relation(me, peer, state.relations)) {
-                    (Party::Live, Some(record)) => self.add(record),
-                    (Party::Foreign, _) => {
-                        self.warn("conversations left out because the peer has another domain")
-                    }
-                    _ => {}
+        Ok(None)
+    }
+
+    async fn people(&mut self, people: &[Person<'_>], cursor: Cursor) -> Result<Option<Cursor>, Error> {
+        let databases = &self.service.runtime.databases;
+        let mut ids = Vec::new();
+        let mut peers = BTreeSet::new();
+        let mut related = Vec::new();
+        for person in people {
+            ids.push(person.listed.account.id.clone());
+            peers.extend(person.peers.values().cloned());
+            if person.resume.is_none() {
+                related.extend(person.peers.keys().copied());
+            }
+        }
+        self.meet(peers).await?;
+        let devices = databases.device_lists(&ids).await?;
+        let states = databases.conversation_states(&related).await?;
+        let mut relations = BTreeMap::new();
+        for (conversation, state) in related.into_iter().zip(states) {
+            relations.insert(conversation, state.relations);
+        }
+        for person in people {
+            self.announce(person);
+        }
+        for (person, devices) in people.iter().zip(devices) {
+            let me = &person.listed.account.id;
+            if person.resume.is_none() {
+                self.account(person, &devices.sign_ons, &relations).await?;
+            }
+            for (peer, start) in self.due(person) {
+                self.reach(&start.conversation).await?;
+                if let Some(stop) = self.messages(Between::Accounts(me, &peer), start).await? {
+                    return Ok(Some(cursor.inside(person.listed.position, stop)));
                 }
+                self.direct_readers(me, &peer).await?;
             }
         }
-        for (conversation, peer) in &peers {
-            let start = match (resume, self.party(peer)) {
+        Ok(None)
+    }
+
+    /// Lists an account's conversations in the order in which [`Self::people`] visits them.
+    fn announce(&mut self, person: &Person<'_>) {
+        let me = &person.listed.account.id;
+        if person.resume.is_none() {
+            self.preloaded.upcoming.push_back(Upcoming {
+                conversation: placement::system_conversation(me),
+                readers: vec![me.clone()],
+            });
+        }
+        for (peer, start) in self.due(person) {
+            self.preloaded.upcoming.push_back(Upcoming {
+                conversation: start.conversation,
+                readers: vec![me.clone(), peer, AccountId::system()],
+            });
+        }
+    }
+
+    /// Returns the peers whose messages remain for an account's part of the export, and where they begin.
+    fn due(&self, person: &Person<'_>) -> Vec<(AccountId, Resume)> {
+        let mut due = Vec::new();
+        for (conversation, peer) in &person.peers {
+            let start = match (person.resume, self.party(peer)) {
                 (_, Party::Foreign) => continue,
                 // The peer's part of the export has these messages.
-                (_, Party::Live) if peer < me => continue,
+                (_, Party::Live) if *peer < person.listed.account.id => continue,
                 (Some(resume), _) if *conversation < resume.conversation => continue,
                 (Some(resume), _) if *conversation == resume.conversation => resume,
                 _ => start_of(*conversation),
             };
-            if let Some(stop) = self.messages(Between::Accounts(me, peer), start).await? {
-                return Ok(Some(stop));
+            due.push((peer.clone(), start));
+        }
+        due
+    }
+
+    /// Adds the records of an account and of its relations.
+    async fn account(
+        &mut self,
+        person: &Person<'_>,
+        sign_ons: &SignOns,
+        relations: &BTreeMap<ConversationId, Relations>,
+    ) -> Result<(), Error> {
+        let me = &person.listed.account.id;
+        let record = records::account(&self.service.runtime.ids, person.listed, sign_ons);
+        self.add(record);
+        let system = placement::system_conversation(me);
+        self.reach(&system).await?;
+        for rows in self.readers_of(system, vec![me.clone()]).await? {
+            self.count_waiting(system, &rows.position, Seq(0)).await?;
+        }
+        for (conversation, peer) in &person.peers {
+            let relations = relations.get(conversation).copied().unwrap_or_default();
+            match (self.party(peer), records::relation(me, peer, relations)) {
+                (Party::Live, Some(record)) => self.add(record),
+                (Party::Foreign, _) => {
+                    self.warn("conversations left out because the peer has another domain")
+                }
+                _ => {}
             }
-            self.direct_readers(me, peer).await?;
+        }
+        Ok(())
+    }
+
+    #[crate::boxed]
+    pub(super) async fn rooms(
+        &mut self,
+        page: &[ListedRoom],
+        cursor: Cursor,
+    ) -> Result<Option<Cursor>, Error> {
+        for listed in page {
+            self.preloaded.upcoming.push_back(Upcoming {
+                conversation: placement::room_conversation(&listed.room.id),
+                readers: vec![AccountId::system()],
+            });
+        }
+        for listed in page {
+            if let Some(stop) = self.room(&listed.room, cursor.within(listed.position)).await? {
+                return Ok(Some(cursor.inside(listed.position, stop)));
+            }
         }
         Ok(None)
     }
 
     #[crate::boxed]
-    pub(super) async fn room(
-        &mut self,
-        room: &Room,
-        resume: Option<Resume>,
-    ) -> Result<Option<Resume>, Error> {
+    async fn room(&mut self, room: &Room, resume: Option<Resume>) -> Result<Option<Resume>, Error> {
         let runtime = &self.service.runtime;
         let conversation = placement::room_conversation(&room.id);
-        let states = runtime.databases.conversation_states(&[conversation]).await?;
+        self.reach(&conversation).await?;
+        let state = self.state_of(&conversation).await?;
         // An import would turn it into a room without encryption.
-        if states.iter().any(|state| state.key_epoch != 0) || runtime.ids.is_network_room(room.id.as_str()) {
+        if state.key_epoch != 0 || runtime.ids.is_network_room(room.id.as_str()) {
             self.warn("rooms left out because they are end-to-end encrypted");
             return Ok(None);
         }
@@ -124,26 +250,16 @@ impl Output<'_> {
                 return Ok(stop);
             }
         }
-        let member = self.room_readers(room, at.member.unwrap_or(0)).await?;
-        Ok(member.map(|_| Resume { member, ..at }))
+        self.room_readers(room, at).await
     }
 
     async fn messages(&mut self, between: Between<'_>, mut at: Resume) -> Result<Option<Resume>, Error> {
-        let databases = &self.service.runtime.databases;
         let mut wanted = Visibility::all();
         while !self.is_full() {
             let range = HistoryRange::After(at.after);
-            let shape = PageShape::MESSENGER;
-            let page = databases.annotated_history(
-                &at.conversation,
-                &wanted,
-                range,
-                PAGE_MESSAGES_MAX,
-                PAGE_BYTES,
-                shape,
-            );
-            let messages = page.await?.messages;
-            self.reads += 1;
+            let messages = self
+                .history(&at.conversation, &wanted, range, PAGE_MESSAGES_MAX)
+                .await?;
             if messages.is_empty() {
                 return Ok(None);
             }
@@ -173,20 +289,16 @@ impl Output<'_> {
 
     /// An administrator reads a direct conversation as one of its accounts, and so not what both have
     /// cleared.
-    async fn views(&self, between: Between<'_>) -> Result<Vec<Visibility>, Error> {
+    async fn views(&mut self, between: Between<'_>) -> Result<Vec<Visibility>, Error> {
         let Between::Accounts(one, other) = between else {
             return Ok(vec![Visibility::all()]);
         };
+        let mut viewers = vec![one.clone(), other.clone()];
+        viewers.retain(|viewer| self.party(viewer) == Party::Live);
+        let conversation = placement::direct_conversation(one, other);
         let mut views = Vec::new();
-        for (viewer, peer) in [(one, other), (other, one)] {
-            if self.party(viewer) == Party::Live {
-                views.push(
-                    self.service
-                        .access
-                        .readable(viewer, &Chat::Peer(peer.clone()))
-                        .await?,
-                );
-            }
+        for rows in self.readers_of(conversation, viewers).await? {
+            views.push(entitled_in_direct(rows.own.member.as_ref()).without(rows.own.state.cleared));
         }
         Ok(views)
     }

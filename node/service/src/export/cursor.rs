@@ -16,9 +16,13 @@ pub(super) struct Resume {
     pub(super) conversation: ConversationId,
     /// The last message that has been read.
     pub(super) after: Mid,
-    /// The hash of a room's next member, once its messages are complete.
+    /// Set once a room's messages are complete. Members with a lower hash are complete too: 0.8.0 pages them
+    /// by it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) member: Option<u64>,
+    /// The key of the last member that has been read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) member_key: Option<[u8; 16]>,
 }
 
 /// A page's `next`.

@@ -1,6 +1,7 @@
 //! Collects a page's lines, and decides which accounts they may name.
 
 use super::cursor::Cursor;
+use super::preload::Preloaded;
 use super::records;
 use crate::Service;
 use crate::accounts::deletion;
@@ -38,6 +39,7 @@ pub(super) enum Party {
 pub(super) struct Output<'a> {
     pub(super) service: &'a Service,
     pub(super) reads: usize,
+    pub(super) preloaded: Preloaded,
     tenant: &'a Tenant,
     /// How the records name each room that has been met.
     rooms: BTreeMap<Id, Id>,
@@ -58,6 +60,7 @@ impl<'a> Output<'a> {
         Self {
             service,
             reads: 0,
+            preloaded: Preloaded::default(),
             tenant,
             rooms: BTreeMap::new(),
             parties: BTreeMap::new(),

@@ -2,7 +2,9 @@
 //!
 //! An import renumbers the messages, so a record gives each position as a message that the export has.
 
-use super::output::{Output, PAGE_BYTES, Party};
+use super::cursor::Resume;
+use super::output::{Output, Party};
+use super::preload::ReaderRows;
 use super::records;
 use crate::chat::{PAGE_MESSAGES_MAX, Visibility};
 use crate::error::Error;
@@ -14,11 +16,11 @@ use tim_core::inbox::HistoryRange;
 use tim_core::placement;
 use tim_import_format::{MessageRange, ReadPosition, Record};
 use tim_node_runtime::clock;
-use tim_store::PageShape;
+use tim_store::Position;
 use tim_store::import::Gap;
 
 /// The most members in one page.
-const MEMBERS_MAX: usize = 200;
+pub(super) const MEMBERS_MAX: usize = 200;
 /// The most pages of history that a search for one message reads.
 const SEARCH_PAGES_MAX: usize = 20;
 
@@ -26,6 +28,7 @@ const SEARCH_PAGES_MAX: usize = 20;
 struct Reader<'a> {
     conversation: ConversationId,
     account: &'a AccountId,
+    rows: &'a ReaderRows,
     runs: &'a Runs,
     /// Shows the messages that the export has although this account has cleared them.
     others: Option<Visibility>,
@@ -44,31 +47,38 @@ impl Output<'_> {
         if self.party(other) == Party::Erased {
             return Ok(());
         }
-        let state = databases.conversation_state(&conversation).await?;
+        let state = self.state_of(&conversation).await?;
+        let accounts = vec![one.clone(), other.clone(), AccountId::system()];
+        let rows = self.readers_of(conversation, accounts).await?;
+        let of_one = &rows[0];
+        let of_other = &rows[1];
+        let of_system = &rows[2];
         if state.head > Seq(0) {
-            self.count_pins(&conversation).await?;
+            self.count_pins(of_system);
         }
         if one == other || state.head == Seq(0) {
-            for account in BTreeSet::from([one, other]) {
-                self.count_preferences(&databases.history_reader(&conversation, account).await?.state);
+            self.count_preferences(&of_one.own.state);
+            if one != other {
+                self.count_preferences(&of_other.own.state);
             }
             return Ok(());
         }
-        let runs = databases.imported_runs(&conversation).await?;
-        for (account, peer) in [(one, other), (other, one)] {
+        let runs = Runs::of(of_system.own.member.as_ref());
+        for (account, rows, peer, of_peer) in [(one, of_one, other, of_other), (other, of_other, one, of_one)]
+        {
             if self.party(account) != Party::Live {
                 continue;
             }
             let mut reader = Reader {
                 conversation,
                 account,
+                rows,
                 runs: &runs,
                 others: None,
             };
             let mut request = None;
             if self.party(peer) == Party::Live {
-                let cleared = databases.history_reader(&conversation, peer).await?.state.cleared;
-                reader.others = Some(Visibility::all().without(cleared));
+                reader.others = Some(Visibility::all().without(of_peer.own.state.cleared));
                 if state.relations.waits(Side::of(peer, account)) {
                     request = databases.newest_friend_request(&conversation).await?;
                 }
@@ -88,25 +98,25 @@ impl Output<'_> {
         Ok(())
     }
 
-    /// Adds a room's members in the order of their hashes, from the hash `from` on. Returns the next if the
-    /// page is full.
+    /// Adds a page of a room's members. Returns where they continue, if there are more.
     #[crate::boxed]
-    pub(super) async fn room_readers(&mut self, room: &Room, from: u64) -> Result<Option<u64>, Error> {
-        let databases = &self.service.runtime.databases;
-        let conversation = placement::room_conversation(&room.id);
-        if from == 0 {
-            self.count_pins(&conversation).await?;
-        }
-        let mut rows = databases.all_room_members(&conversation).await?;
-        let runs = Runs::of(rows.iter().find(|row| row.account == AccountId::system()));
+    pub(super) async fn room_readers(&mut self, room: &Room, at: Resume) -> Result<Option<Resume>, Error> {
+        let conversation = at.conversation;
+        let (mut rows, member_key) = self.member_page(at).await?;
+        let from = at.member.unwrap_or(0);
         let hash = |row: &RoomMember| placement::hash(row.account.as_bytes());
         rows.retain(|row| hash(row) >= from && !row.account.is_reserved());
         rows.sort_unstable_by_key(hash);
-        let next = rows.get(MEMBERS_MAX).map(hash);
-        rows.truncate(MEMBERS_MAX);
-        let accounts = BTreeSet::from_iter(rows.iter().map(|row| row.account.clone()));
-        self.meet(accounts).await?;
-        for row in &rows {
+        let mut accounts = Vec::from_iter(rows.iter().map(|row| row.account.clone()));
+        self.meet(BTreeSet::from_iter(accounts.clone())).await?;
+        accounts.push(AccountId::system());
+        let readers = self.readers_of(conversation, accounts).await?;
+        let of_system = &readers[rows.len()];
+        if at.member.is_none() {
+            self.count_pins(of_system);
+        }
+        let runs = Runs::of(of_system.own.member.as_ref());
+        for (row, own) in rows.iter().zip(&readers) {
             if self.party(&row.account) != Party::Live {
                 continue;
             }
@@ -123,6 +133,7 @@ impl Output<'_> {
             let reader = Reader {
                 conversation,
                 account: &row.account,
+                rows: own,
                 runs: &runs,
                 others: Some(Visibility::all()),
             };
@@ -133,14 +144,36 @@ impl Output<'_> {
                 self.add(Record::Read(position));
             }
         }
-        Ok(next)
+        Ok(member_key.map(|_| Resume {
+            member: Some(from),
+            member_key,
+            ..at
+        }))
     }
 
-    #[crate::boxed]
-    async fn count_pins(&mut self, conversation: &ConversationId) -> Result<(), Error> {
-        let pins = self.service.runtime.databases.pins(conversation).await?;
-        self.warn_of(pins.len() as u64, "pins of messages, which are left out");
-        Ok(())
+    /// Returns the next rows of a room's members, and the last one's key if more follow.
+    async fn member_page(&mut self, at: Resume) -> Result<(Vec<RoomMember>, Option<[u8; 16]>), Error> {
+        if at.member_key.is_none()
+            && let Some(rows) = self.preloaded_members(&at.conversation)
+        {
+            return Ok((rows, None));
+        }
+        let databases = &self.service.runtime.databases;
+        let mut page = databases
+            .room_members_after(&at.conversation, at.member_key, MEMBERS_MAX + 1)
+            .await?;
+        let mut last = None;
+        if page.len() > MEMBERS_MAX {
+            page.truncate(MEMBERS_MAX);
+            last = page.last().map(|(key, _)| *key);
+        }
+        Ok((page.into_iter().map(|(_, row)| row).collect(), last))
+    }
+
+    /// The system's row holds a conversation's pins.
+    fn count_pins(&mut self, of_system: &ReaderRows) {
+        let pins = of_system.own.member.iter().flat_map(|row| row.pins.messages());
+        self.warn_of(pins.count() as u64, "pins of messages, which are left out");
     }
 
     fn count_preferences(&mut self, state: &MemberState) {
@@ -190,17 +223,17 @@ impl Output<'_> {
         reader: &Reader<'_>,
         request: Option<Entry>,
     ) -> Result<Option<ReadPosition>, Error> {
-        let databases = &self.service.runtime.databases;
         let conversation = reader.conversation;
-        let stored = databases.history_reader(&conversation, reader.account).await?;
-        let state = stored.state;
-        let member = stored.member;
+        let state = reader.rows.own.state;
+        let member = reader.rows.own.member.as_ref();
         self.count_preferences(&state);
         let joined = member.and_then(|row| Some(row.windows.as_slice().last()?.after));
         let start = reader
             .runs
             .skip_forward(joined.unwrap_or(Seq(0)), state.unread_import);
-        let (received, head) = self.count_waiting(conversation, reader.account, start).await?;
+        let (received, head) = self
+            .count_waiting(conversation, &reader.rows.position, start)
+            .await?;
         // Clients of upstream tim set no read position. Without one, a message counts as read once it is
         // received.
         let after = if state.read == Mid(0) {
@@ -244,15 +277,9 @@ impl Output<'_> {
     pub(super) async fn count_waiting(
         &mut self,
         conversation: ConversationId,
-        account: &AccountId,
+        position: &Position,
         start: Seq,
     ) -> Result<(Seq, Seq), Error> {
-        let databases = &self.service.runtime.databases;
-        let mut positions = databases
-            .member_positions(&[(conversation, account.clone())])
-            .await?;
-        self.reads += 1;
-        let position = positions.pop().unwrap_or_default();
         let gap = Gap {
             conversation,
             after: position
@@ -263,7 +290,7 @@ impl Output<'_> {
             until: position.head,
         };
         if gap.after < gap.until {
-            let count = databases.count_outside_history(&gap).await?;
+            let count = self.count_outside_history(&gap).await?;
             self.warn_of(
                 count,
                 "waiting deliveries of application and system messages, which are left out",
@@ -285,14 +312,13 @@ impl Output<'_> {
         }
         let until = Some(received);
         let part = Visibility::within(Some(Windows::from_stored(vec![Window { after, until }])));
-        let databases = &self.service.runtime.databases;
         let range = HistoryRange::up_to(None);
-        let page =
-            databases.visible_history(&reader.conversation, &part, range, PAGE_MESSAGES_MAX, PAGE_BYTES);
-        let (entries, _) = page.await?;
-        self.reads += 1;
-        let own = entries
+        let messages = self
+            .history(&reader.conversation, &part, range, PAGE_MESSAGES_MAX)
+            .await?;
+        let own = messages
             .iter()
+            .map(|(entry, _)| entry)
             .filter(|entry| entry.sender == *reader.account && !entry.is_imported());
         Ok(own.map(|entry| entry.seq).fold(after, Seq::max))
     }
@@ -308,15 +334,10 @@ impl Output<'_> {
         visibility: &Visibility,
         mut range: HistoryRange,
     ) -> Result<Option<Mid>, Error> {
-        let databases = &self.service.runtime.databases;
         let mut limit = 1;
         let mut left_out = None;
         for _ in 0..SEARCH_PAGES_MAX {
-            let shape = PageShape::MESSENGER;
-            let page =
-                databases.annotated_history(&conversation, visibility, range, limit, PAGE_BYTES, shape);
-            let messages = page.await?.messages;
-            self.reads += 1;
+            let messages = self.history(&conversation, visibility, range, limit).await?;
             if messages.is_empty() {
                 return Ok(None);
             }

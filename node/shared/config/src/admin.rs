@@ -99,8 +99,8 @@ pub struct Admin {
     /// Whether the admin APIs of upstream tim issue a login token, or reset a password, by the login name of
     /// an account that a user has registered. Anyone who may register can choose such a name.
     pub tim_api_accepts_registered_names: bool,
-    /// Indexes people's display names also without the directory, so that an administrator's search reads only
-    /// its matches. A reader of the databases can then guess names.
+    /// Indexes people's display names also without the directory, so that an administrator's search reads
+    /// only its matches. A reader of the databases can then guess names.
     pub index_names: bool,
     /// Maximum concurrent admin WebSocket connections. Further callers are asked to retry.
     pub websockets_max: u32,

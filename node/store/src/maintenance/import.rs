@@ -33,7 +33,9 @@ use crate::tables::ids::MemberStateId;
 use crate::tables::{account_index, member_state, message, room, segment};
 use load::{Versions, load_imports};
 
-pub use compare::{GAP_MESSAGES_MAX, Gap, count_outside_history, imported_within, newest_friend_request};
+pub use compare::{
+    GAP_MESSAGES_MAX, Gap, count_outside_history, imported_within, is_outside_history, newest_friend_request,
+};
 
 /// Messages that are encrypted before other tasks get a turn.
 const MESSAGES_PER_TURN: usize = 64;

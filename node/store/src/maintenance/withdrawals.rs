@@ -44,5 +44,11 @@ pub fn outdate_marks(store: &Store, time_ms: i64) {
 /// Logs a withdrawal that has taken several transactions.
 #[tim_macros::boxed]
 pub async fn log(store: &Store, withdrawal: Withdrawal) {
-    store.shared.log_withdrawals(vec![withdrawal]).await;
+    log_all(store, vec![withdrawal]).await;
+}
+
+/// [`log()`] for several, with one wait.
+#[tim_macros::boxed]
+pub async fn log_all(store: &Store, withdrawals: Vec<Withdrawal>) {
+    store.shared.log_withdrawals(withdrawals).await;
 }

@@ -13,12 +13,16 @@
 //! finish_deletion         removes its block, its keys, its reports and the task
 //! ```
 //!
+//! [`detach_all`] and [`erase_all`] take the steps within a conversation for many short ones at once. A
+//! table that refers to entries must be erased there too, or exclude its conversations from them.
+//!
 //! One row remains: the keyed ID with an empty credential, which keeps the ID from being reused. Of an
 //! external user, only the rows of `hide_history` remain ([`DeletedId::Free`]).
 //!
 //! A step that deletes rows returns [`crate::Removal::Copying`] while a repartition prevents that, and is
 //! retried later. Steps that hide or overwrite content run at once.
 
+mod batch;
 mod cursors;
 mod deleted_room;
 mod details;
@@ -38,13 +42,16 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::{conversation, key_epoch, replica};
 
+pub use batch::{BATCH_MAX, detach_all, erase_all};
 pub use cursors::remove_cursors;
 pub use deleted_room::{RoomErasure, count_earlier_rooms, queue_earlier_rooms, room_content};
 pub use details::room_details;
 pub use entries::{ErasedPage, entries};
 pub use freed_id::hide_history;
 pub use lost::{count_lost, delete_lost, lost_accounts, reserve_lost, reserved_accounts};
-pub use removal::{finish_deletion, remove_conversation, remove_devices, remove_listing, remove_traces};
+pub use removal::{
+    finish_deletion, remove_conversation, remove_devices, remove_listing, remove_listings, remove_traces,
+};
 pub(crate) use room::replace_room;
 pub use room::{Detached, detach_from_room, detach_with_successor, heirs};
 

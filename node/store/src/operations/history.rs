@@ -33,7 +33,7 @@ pub use annotated::{AnnotatedPage, PageShape, annotated_page, existing_messages,
 pub(crate) use events::event_page;
 pub(crate) use mentions::mentions_in;
 pub use mentions::{MentionPage, MentionQuery, mentions};
-pub use reader::{HistoryReader, reader};
+pub use reader::{HistoryReader, OwnRows, own_rows, reader};
 
 /// The minimum number of messages in a page, whatever their size. A client requests the page that starts with
 /// its oldest message, so with only one it would make no progress.

@@ -29,7 +29,7 @@ pub(crate) use change::{
 };
 pub use format::{BLOCK_BYTES, BLOCK_ENTRIES, Block, BlockEntry};
 pub(crate) use list::{OUTSIDE_HISTORY, Piece, Reading, list, subquery, whole};
-pub(crate) use lookup::{Range, annotated_at, at, within};
+pub(crate) use lookup::{Range, annotated_at, at, small_rows_at, within};
 pub(crate) use packed::{packed_by_key, with_blocks};
 pub(crate) use page::{Allowance, Page};
 pub use repack::Packed;

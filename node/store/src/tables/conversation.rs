@@ -1,13 +1,14 @@
 //! A conversation's row, for writers other than the group commit.
 
 use tim_core::conversation::ConversationState;
-use tim_core::id::ConversationId;
+use tim_core::id::{ConversationId, Seq, Version};
 use tim_core::placement;
 
 use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, CONVERSATION, REPLICA};
 use crate::sql::error::StoreError;
 use crate::sql::read::{self, StoredState};
+use crate::sql::schema::{ENCRYPTED, REPLICATED, SIGNED};
 use crate::sql::transaction::Transaction;
 use crate::tables::{key_epoch, replica};
 
@@ -47,6 +48,37 @@ pub(crate) async fn lock(
         state.key_epoch = epochs[0];
     }
     Ok(Some((state, row.relations.is_room())))
+}
+
+/// [`lock`] for many conversations in one statement. It returns only the *plain* ones, which are neither
+/// replicated nor encrypted.
+pub(crate) async fn lock_plain(
+    transaction: &Transaction,
+    conversations: &[ConversationId],
+) -> Result<Vec<Option<(ConversationState, bool)>>, StoreError> {
+    let database = &transaction.database;
+    let keys = Vec::from_iter(conversations.iter().map(|id| database.key_of(id)));
+    let rows = transaction.lock_all::<entity::Conversation>(&keys).await?;
+    let mut states = Vec::with_capacity(keys.len());
+    for key in &keys {
+        let plain = rows
+            .get(key)
+            .filter(|row| row.relations & (REPLICATED | SIGNED | ENCRYPTED) == 0);
+        let Some(row) = plain else {
+            states.push(None);
+            continue;
+        };
+        let direct = read::decode_relations(row.relations).map_err(|error| database.error(error))?;
+        let state = ConversationState {
+            head: Seq(row.head.unsigned_abs()),
+            version: Version(row.version.unsigned_abs()),
+            last_timestamp_ns: row.last_timestamp_ns,
+            relations: direct.unwrap_or_default(),
+            ..ConversationState::default()
+        };
+        states.push(Some((state, direct.is_none())));
+    }
+    Ok(states)
 }
 
 /// Returns the next version of a conversation's row, with new relations. Its home then gets a conflict and

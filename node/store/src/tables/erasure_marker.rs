@@ -56,23 +56,26 @@ pub(crate) async fn read(
     Ok(keys.iter().map(marker).collect())
 }
 
-/// Records the erasure of an account's entries up to `until` in a locked conversation.
+/// Records the erasure of an account's entries in locked conversations, each up to a position.
 ///
 /// The value is a hash chain. Counters of two data centres could be equal after different erasures.
 #[tim_macros::boxed]
 pub(crate) async fn change(
     transaction: &mut Transaction,
-    conversation: &ConversationId,
     account: &AccountId,
-    until: Seq,
+    erased: &[(ConversationId, Seq)],
 ) -> Result<(), StoreError> {
-    let key = marker_key(transaction, conversation);
-    let stored = transaction.find::<entity::Trimmed>(key).await?;
-    let mut marker = stored.as_ref().map(Marker::of).unwrap_or_default();
+    let keys = Vec::from_iter(erased.iter().map(|(id, _)| marker_key(transaction, id)));
+    let stored = transaction.find_all::<entity::Trimmed>(&keys).await?;
     let account = transaction.database.keys().account(account);
-    let chain = [&marker.hash.to_be_bytes()[..], &account, &until.0.to_be_bytes()].concat();
-    marker.hash = (placement::hash(&chain) >> 1).cast_signed();
-    transaction.update(vec![marker.row(key)]).await
+    let mut rows = Vec::with_capacity(keys.len());
+    for (key, (_, until)) in keys.into_iter().zip(erased) {
+        let mut marker = stored.get(&key).map(Marker::of).unwrap_or_default();
+        let chain = [&marker.hash.to_be_bytes()[..], &account, &until.0.to_be_bytes()].concat();
+        marker.hash = (placement::hash(&chain) >> 1).cast_signed();
+        rows.push(marker.row(key));
+    }
+    transaction.update(rows).await
 }
 
 pub(crate) async fn delete(

@@ -383,3 +383,13 @@ async fn unlisted_person_stays_so_in_imports_and_exports() {
     let records = it.export_tenant("shop").await;
     assert_eq!(records[1]["unlisted"], true, "{records:?}");
 }
+
+#[tim_macros::scenario]
+async fn administrators_index_has_the_names_and_opens_no_directory() {
+    let it = Box::pin(Administered::start(1, "index_names = true")).await;
+    let mut alice = enter(it.cluster.port(0), "alice", "").await;
+    alice.set_nickname("Alice").await;
+    assert_eq!(it.search_list("account", None, "ali").await, [alice.id.clone()]);
+    eventually("the index", async || indexed_subjects(&it.cluster) == 1).await;
+    assert_eq!(error_of(&mut alice, request(op::SEARCH_PEOPLE)).await, Some(4107));
+}

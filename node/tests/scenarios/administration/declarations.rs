@@ -711,3 +711,27 @@ async fn export_moves_declarations_to_a_cluster_with_another_storage_key() {
         );
     }
 }
+
+#[tim_macros::scenario]
+async fn bodies_fit_the_limits_that_their_routes_state() {
+    let it = backend::start(1, "body_bytes_max = 1024\n[limits]\nroom_members_max = 20\n").await;
+    let names = Vec::from_iter((0..20).map(|number| format!("{number:0256}")));
+    let declared = api(&it, "PUT", "/accounts", batch(&names), 200).await;
+    assert_eq!(declared["created"].as_array().unwrap().len(), names.len());
+    let room = "/rooms/name:full";
+    let declared = api(&it, "PUT", room, json!({"members": members(&names)}), 201).await;
+    assert_eq!(declared["added"].as_array().unwrap().len(), names.len());
+
+    let message = json!({"id": 1, "room": "name:full", "text": "a".repeat(200_000)});
+    let sender = declared["added"][0].as_str().unwrap();
+    let path = format!("/accounts/{sender}/messages");
+    let (status, sent) = it.call(0, &it.admin, ("POST", &path), message).await;
+    assert!(status < 300, "{sent}");
+
+    let too_many = members(names.iter().chain(&names));
+    let refused = api(&it, "PUT", room, json!({"members": too_many}), 413).await;
+    let remedy = refused["remedy"].as_str().unwrap();
+    assert!(remedy.starts_with("raise limits.room_members_max"), "{remedy}");
+    let nested = json!({"accounts": {"a": {"photos": vec![0; 300_000]}}});
+    api(&it, "PUT", "/accounts", nested, 413).await;
+}

@@ -1,17 +1,22 @@
 //! Requests do not fetch the rows that they leave out. Each test counts the rows that the node receives.
 
 use super::inbox::{call, post, request, text};
-use super::{membership, start_with, user};
-use crate::support::TestCluster;
+use super::{create_room, membership, send, start_with, user};
 use crate::support::messenger::auth_with_gaps;
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
+use crate::support::{TestCluster, eventually};
 use futures::future::join_all;
-use tim_core::conversation::RoomOperation;
+use std::collections::{BTreeMap, BTreeSet};
+use tim_config::Reach;
+use tim_core::conversation::{Declaration, RoomOperation, RoomProfile, SentMessages};
 use tim_core::id::{AccountId, RoomId};
+use tim_core::placement;
 use tim_core::tenant::Tenant;
+use tim_node_service::accounts::deletion;
 use tim_node_service::messenger::Chat;
-use tim_node_service::{Principal, Service};
+use tim_node_service::{Principal, RoomList, Service};
+use tim_store::{Listed, ListedConversation};
 use tim_wire::TimMessage;
 use tim_wire::extension::op;
 use tim_wire::structs::operation::NORMAL;
@@ -122,4 +127,156 @@ async fn page_of_a_tenants_accounts_does_not_look_up_the_whole_list() {
     let (page, rows) = with_rows(&service, page).await;
     assert_eq!(page.unwrap(), accounts[2..5]);
     assert!(rows <= 50, "{rows} rows");
+}
+
+fn statements(service: &Service) -> u64 {
+    let store = service.runtime.databases.store();
+    store.database(&store.databases()[0]).unwrap().statements_sent()
+}
+
+async fn declare(service: &Service, name: &str, members: Vec<AccountId>) -> RoomId {
+    let declaration = Declaration {
+        name: name.to_owned(),
+        tenant: Tenant::default(),
+    };
+    let names = BTreeMap::new();
+    let declared = service.declare_room(&declaration, RoomProfile::default(), Some(members), &names);
+    declared.await.unwrap().id
+}
+
+#[tim_macros::scenario]
+async fn check_of_contact_costs_the_shorter_list_in_both_directions() {
+    let (service, _node) = start_with(|config| {
+        config.accounts.reach = Reach::Assigned;
+        config.accounts.allow_non_friend_messages = true;
+    })
+    .await;
+    let support = user(&service, "support").await;
+    let buyer = user(&service, "buyer").await;
+    let stranger = user(&service, "stranger").await;
+    let databases = &service.runtime.databases;
+    let mut former = Vec::new();
+    for number in 0..LEFT_OUT {
+        let room = RoomId::new(format!("former{number}")).unwrap();
+        let listed = ListedConversation {
+            conversation: placement::room_conversation(&room),
+            what: Listed::Room(room),
+        };
+        former.push((support.account.clone(), listed));
+    }
+    databases.list_all(&former).await.unwrap();
+    declare(
+        &service,
+        "order",
+        vec![support.account.clone(), buyer.account.clone()],
+    )
+    .await;
+    for (from, to, is_known) in [
+        (&buyer, &support, true),
+        (&support, &buyer, true),
+        (&stranger, &support, false),
+        (&support, &stranger, false),
+    ] {
+        let asked = service
+            .access
+            .accounts_for(&from.account, vec![to.account.clone()]);
+        let (known, rows) = with_rows(&service, asked).await;
+        assert_eq!(known.unwrap().len(), usize::from(is_known));
+        assert!(rows <= 200, "{rows} rows for a profile");
+    }
+    for (from, to, is_known) in [
+        (&support, &stranger, false),
+        (&buyer, &support, true),
+        (&support, &buyer, true),
+    ] {
+        let (sent, rows) = with_rows(&service, Box::pin(send(&service, from, to, None))).await;
+        assert_eq!(sent.is_ok(), is_known, "{sent:?}");
+        assert!(rows <= ROWS_MAX, "{rows} rows for a message");
+    }
+}
+
+#[tim_macros::scenario]
+async fn pages_of_a_room_cost_their_length_and_its_export_has_every_member() {
+    let (service, _node) = start_with(|_| {}).await;
+    let mut members = Vec::new();
+    for number in 0..300 {
+        members.push(user(&service, &format!("user{number}")).await.account);
+    }
+    let room = declare(&service, "large", members.clone()).await;
+    let mut found = Vec::new();
+    let mut after = None;
+    loop {
+        let page = service
+            .access
+            .room_list_page(&room, RoomList::Members, None, after, 100);
+        let (page, rows) = with_rows(&service, page).await;
+        assert!(rows <= 200, "{rows} rows");
+        let page = page.unwrap();
+        found.extend(page.accounts);
+        after = page.next;
+        if after.is_none() {
+            break;
+        }
+    }
+    found.sort();
+    members.sort();
+    assert_eq!(found, members);
+    let lines = export(&service).await;
+    let records = Vec::from_iter(lines.lines().filter(|line| line.contains(r#""type":"member""#)));
+    assert_eq!((records.len(), BTreeSet::from_iter(&records).len()), (300, 300));
+}
+
+async fn export(service: &Service) -> String {
+    let tenant = Tenant::default();
+    let mut lines = String::new();
+    let mut after = None;
+    loop {
+        let page = service.export_page(&tenant, after.as_deref()).await.unwrap();
+        lines += &page.lines;
+        after = page.next;
+        if after.is_none() {
+            return lines;
+        }
+    }
+}
+
+#[tim_macros::scenario]
+async fn export_and_deletion_handle_many_short_conversations_per_statement() {
+    const PEERS: usize = 48;
+    let (service, _node) = start_with(|config| {
+        config.accounts.allow_non_friend_messages = true;
+        config.accounts.deletion.settle_seconds = 1;
+    })
+    .await;
+    // An administrator meets no rate limit.
+    let alice = Principal::administered(user(&service, "alice").await.account, None);
+    for number in 0..PEERS {
+        let peer = user(&service, &format!("user{number}")).await;
+        let room = create_room(&service, &peer).await;
+        let join = membership(&room, RoomOperation::Join, None);
+        service.send_path.submit(&alice, join).await.unwrap();
+        for chat in [Chat::Peer(peer.account.clone()), Chat::Room(room)] {
+            post(&service, &alice, text(&chat, "by Alice")).await;
+        }
+    }
+    let conversations = 2 * PEERS as u64;
+    // The first export also waits for the account index.
+    assert_eq!(export(&service).await.matches("by Alice").count(), 2 * PEERS);
+    let before = statements(&service);
+    export(&service).await;
+    let sent = statements(&service) - before;
+    assert!(sent <= 3 * conversations, "{sent} statements for the export");
+
+    let before = statements(&service);
+    deletion::begin(&service.accounts, &alice.account, SentMessages::Erased)
+        .await
+        .unwrap();
+    eventually("the deletion", async || {
+        deletion::list(&service.runtime).await.unwrap().is_empty()
+    })
+    .await;
+    // This includes the node's polls and those of the test.
+    let sent = statements(&service) - before;
+    assert!(sent <= 20 * conversations, "{sent} statements for the deletion");
+    assert!(!export(&service).await.contains("by Alice"));
 }

@@ -13,6 +13,37 @@ use tim_store::{Deletion, Listed, ListedConversation};
 
 const PAGE_BYTES: usize = 1 << 20;
 
+fn applies(runtime: &Runtime, deletion: &Deletion) -> bool {
+    runtime.config.tenants.enabled && deletion.sent != SentMessages::Kept && !deletion.is_lost
+}
+
+/// Keeps the conversations that someone else can still read, and that so have no [`deleted_senders`].
+pub(super) async fn still_read(
+    runtime: &Runtime,
+    deletion: &Deletion,
+    batch: Vec<ListedConversation>,
+) -> Result<Vec<ListedConversation>, Report> {
+    if !applies(runtime, deletion) {
+        return Ok(batch);
+    }
+    let mut peers = Vec::new();
+    let mut rooms = Vec::new();
+    for listed in &batch {
+        match &listed.what {
+            Listed::Direct(peer) => peers.push(peer.clone()),
+            Listed::Room(room) => rooms.push(room.clone()),
+        }
+    }
+    let mut deleted = runtime.databases.deleted_accounts(&peers).await?.into_iter();
+    let mut rooms = runtime.databases.rooms(&rooms).await?.into_iter();
+    let mut kept = batch;
+    kept.retain(|listed| match listed.what {
+        Listed::Direct(_) => deleted.next().flatten().is_none(),
+        Listed::Room(_) => rooms.next().flatten().is_none_or(|room| !room.cancelled),
+    });
+    Ok(kept)
+}
+
 /// Returns the conversation's deleted senders of the same tenant, or `None` if its other content must stay.
 pub(super) async fn deleted_senders(
     runtime: &Runtime,
@@ -20,7 +51,7 @@ pub(super) async fn deleted_senders(
     listed: &ListedConversation,
 ) -> Result<Option<Vec<AccountId>>, Report> {
     let databases = &runtime.databases;
-    if !runtime.config.tenants.enabled || deletion.sent == SentMessages::Kept || deletion.is_lost {
+    if !applies(runtime, deletion) {
         return Ok(None);
     }
     let senders = match &listed.what {

@@ -5,7 +5,7 @@
 //! messages through that list.
 
 use super::address::close_address_of;
-use super::steps::{detach_one, notify_others};
+use super::steps::{detach_one, detach_together, ids, keep, notify_others};
 use super::{abandoned, frees_id, is_our_turn};
 use crate::accounts::Accounts;
 use crate::accounts::endings::settle_ms;
@@ -18,6 +18,7 @@ use tim_catalogue::storage::DAMAGED_ROW;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, Seq};
 use tim_core::placement;
 use tim_node_runtime::jobs::{Job, Kind, Pass, Run, Stopped};
+use tim_store::erase::BATCH_MAX;
 use tim_store::withdrawals::{self, Deleted, Withdrawal};
 use tim_store::{DeletedId, Deletion, Listed, ListedConversation, Removal, job};
 use tokio::sync::Semaphore;
@@ -102,17 +103,15 @@ impl Erasure {
         close_address_of(runtime, deletion).await?;
         let conversations = runtime.databases.listed(&self.account).await?;
         let mut is_complete = true;
-        for (index, listed) in conversations.iter().enumerate() {
-            let slot = placement::slot(&listed.conversation.0);
-            run.set_progress(index, conversations.len());
-            match self.erase_from(run, deletion, listed).await {
-                Ok(()) => run.pace_at(slot).await?,
-                Err(Stopped::Failed(report)) => {
-                    run.skip("a conversation", slot, &report);
-                    is_complete = false;
-                }
-                stopped => return stopped,
-            }
+        let mut rest = conversations.as_slice();
+        // Batches begin small, so that the pace can adapt before one locks many conversations.
+        let mut size = 1;
+        while !rest.is_empty() {
+            run.set_progress(conversations.len() - rest.len(), conversations.len());
+            let (batch, later) = rest.split_at(rest.len().min(size));
+            is_complete &= self.erase_batch(run, deletion, batch).await?;
+            rest = later;
+            size = BATCH_MAX.min(2 * size);
         }
         self.remove_own_conversations(run).await?;
         if is_complete {
@@ -121,6 +120,71 @@ impl Erasure {
             tracing::info!("an account has been deleted");
         }
         Ok(())
+    }
+
+    /// Returns whether it has skipped no conversation.
+    async fn erase_batch(
+        &self,
+        run: &mut Run<'_>,
+        deletion: &Deletion,
+        batch: &[ListedConversation],
+    ) -> Result<bool, Stopped> {
+        // After an error, each conversation is tried alone, and only those that fail are skipped.
+        let erased = self.erase_together(deletion, batch).await.unwrap_or_default();
+        if let Some(first) = erased.first() {
+            run.pace_at(placement::slot(&first.conversation.0)).await?;
+        }
+        let mut is_complete = true;
+        for listed in batch {
+            if erased.contains(listed) {
+                continue;
+            }
+            let slot = placement::slot(&listed.conversation.0);
+            match self.erase_from(run, deletion, listed).await {
+                Ok(()) => run.pace_at(slot).await?,
+                Err(Stopped::Failed(report)) => {
+                    run.skip("a conversation", slot, &report);
+                    is_complete = false;
+                }
+                Err(stopped) => return Err(stopped),
+            }
+        }
+        Ok(is_complete)
+    }
+
+    /// [`Self::erase_from`] for the short, ordinary conversations of a batch, which it returns.
+    #[crate::boxed]
+    async fn erase_together(
+        &self,
+        deletion: &Deletion,
+        batch: &[ListedConversation],
+    ) -> Result<Vec<ListedConversation>, Stopped> {
+        // The next owner of the ID needs a row in each direct conversation.
+        if frees_id(&self.accounts, deletion) {
+            return Ok(Vec::new());
+        }
+        let runtime = &self.accounts.runtime;
+        let databases = &runtime.databases;
+        let batch = detach_together(runtime, deletion, batch).await?;
+        let batch = abandoned::still_read(runtime, deletion, batch).await?;
+        let erased = databases.erase_from_all(&ids(&batch), deletion).await?;
+        let batch = keep(batch, erased);
+        if batch.is_empty() {
+            return Ok(batch);
+        }
+        let mut traces = Vec::with_capacity(batch.len());
+        for listed in &batch {
+            notify_others(runtime, deletion, listed);
+            let what = Some(listed.what.clone());
+            traces.push(Withdrawal::Traces(
+                Deleted::of(deletion),
+                listed.conversation,
+                what,
+            ));
+        }
+        withdrawals::log_all(databases.store(), traces).await;
+        done(databases.remove_listings(&self.account, &ids(&batch)).await?)?;
+        Ok(batch)
     }
 
     async fn erase_from(

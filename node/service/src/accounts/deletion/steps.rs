@@ -4,13 +4,15 @@ use super::address::close_address_of;
 use crate::accounts::records::is_bot;
 use crate::withdrawal;
 use bytes::Bytes;
+use tim_catalogue::Report;
 use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Operation, Refusal, RoomBody as _, RoomMute, RoomOperation, Submission};
-use tim_core::id::{AccountId, ContentHash, DeviceClass, RoomId};
+use tim_core::id::{AccountId, ContentHash, ConversationId, DeviceClass, RoomId};
 use tim_core::placement;
 use tim_core::submit::Outcome;
 use tim_node_runtime::jobs::Stopped;
-use tim_node_runtime::{Runtime, random};
+use tim_node_runtime::{Runtime, clock, random};
+use tim_store::erase::BATCH_MAX;
 use tim_store::{Deletion, Detached, Listed, ListedConversation};
 
 /// Attempts to detach from a room whose chosen successor has just left.
@@ -21,13 +23,72 @@ const SUCCESSOR_ATTEMPTS: u32 = 10;
 pub(super) async fn detach(runtime: &Runtime, deletion: &Deletion) -> Result<(), Stopped> {
     close_address_of(runtime, deletion).await?;
     let mut result = Ok(());
-    for listed in runtime.databases.listed(&deletion.account).await? {
-        match detach_one(runtime, deletion, &listed).await {
-            Ok(()) => notify_others(runtime, deletion, &listed),
-            stopped => result = stopped,
+    let conversations = runtime.databases.listed(&deletion.account).await?;
+    for batch in conversations.chunks(BATCH_MAX) {
+        // After an error, each conversation is tried alone, and reports its own.
+        let detached = detach_together(runtime, deletion, batch)
+            .await
+            .unwrap_or_default();
+        for listed in batch {
+            if !detached.contains(listed)
+                && let Err(stopped) = detach_one(runtime, deletion, listed).await
+            {
+                result = Err(stopped);
+                continue;
+            }
+            notify_others(runtime, deletion, listed);
         }
     }
     result
+}
+
+/// Returns the conversations of a batch that it has detached the account from. The others need
+/// [`detach_one`].
+#[crate::boxed]
+pub(super) async fn detach_together(
+    runtime: &Runtime,
+    deletion: &Deletion,
+    batch: &[ListedConversation],
+) -> Result<Vec<ListedConversation>, Report> {
+    let databases = &runtime.databases;
+    let mut batch = batch.to_vec();
+    batch.retain(|listed| outage(runtime, listed).is_none());
+    let announce_ns = (!deletion.foreign).then(clock::wall_ns);
+    let detached = databases
+        .detach_from_all(&ids(&batch), &deletion.account, announce_ns)
+        .await?;
+    batch = keep(batch, detached);
+    if withdrawal::has_invitations(runtime) && !deletion.foreign {
+        let invited = databases.have_invitations(&ids(&batch)).await?;
+        batch = keep(batch, invited.into_iter().map(|is_invited| !is_invited));
+    }
+    Ok(batch)
+}
+
+pub(super) fn ids(batch: &[ListedConversation]) -> Vec<ConversationId> {
+    batch.iter().map(|listed| listed.conversation).collect()
+}
+
+/// Keeps the conversations whose flag is set.
+pub(super) fn keep(
+    batch: Vec<ListedConversation>,
+    flags: impl IntoIterator<Item = bool>,
+) -> Vec<ListedConversation> {
+    let flagged = batch.into_iter().zip(flags);
+    flagged
+        .filter_map(|(listed, is_kept)| is_kept.then_some(listed))
+        .collect()
+}
+
+/// Returns the error of a conversation's database if that is unreachable, so that no step waits for it.
+fn outage(runtime: &Runtime, listed: &ListedConversation) -> Option<Report> {
+    let databases = &runtime.databases;
+    let (database, _) = databases.place_slot(placement::slot(&listed.conversation.0));
+    if databases.unusable().contains(&database) {
+        databases.error_at(&database)
+    } else {
+        None
+    }
 }
 
 /// A deletion does not pass through the conversation's home, which would otherwise queue the `changed` event.
@@ -51,13 +112,7 @@ pub(super) async fn detach_one(
     deletion: &Deletion,
     listed: &ListedConversation,
 ) -> Result<(), Stopped> {
-    // Otherwise each conversation in an unreachable database would wait for its timeout.
-    let (database, _) = runtime
-        .databases
-        .place_slot(placement::slot(&listed.conversation.0));
-    if runtime.databases.unusable().contains(&database)
-        && let Some(report) = runtime.databases.error_at(&database)
-    {
+    if let Some(report) = outage(runtime, listed) {
         return Err(report.into());
     }
     match &listed.what {

@@ -71,7 +71,9 @@ pub async fn newest_friend_request(
         .await
 }
 
-fn is_outside_history(kind: EntryKind) -> bool {
+/// Returns whether [`count_outside_history`] counts entries of a kind.
+#[must_use]
+pub fn is_outside_history(kind: EntryKind) -> bool {
     matches!(
         kind,
         EntryKind::Application | EntryKind::RoomApplication | EntryKind::System

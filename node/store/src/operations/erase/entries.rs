@@ -137,13 +137,22 @@ async fn finish_erasure(
     }
     // A new version shows conversation lists that their preview may be gone. It makes the home reload the
     // conversation, so it is raised once and not for every page.
-    let relations = if *is_room {
+    let row = next_version(transaction, conversation, state, *is_room);
+    transaction.upsert(vec![row]).await
+}
+
+pub(super) fn next_version(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    state: &ConversationState,
+    is_room: bool,
+) -> entity::Conversation {
+    let relations = if is_room {
         ROOM_RELATIONS
     } else {
         i16::from(state.relations.to_byte())
     };
-    let row = conversation::row(transaction, conversation, state, relations);
-    transaction.upsert(vec![row]).await
+    conversation::row(transaction, conversation, state, relations)
 }
 
 async fn entries_in(
@@ -178,7 +187,7 @@ async fn entries_in(
         }
     }
     if erases_content {
-        erasure_marker::change(transaction, conversation, &deletion.account, until).await?;
+        erasure_marker::change(transaction, &deletion.account, &[(*conversation, until)]).await?;
     }
     let mut orphans = Vec::new();
     if deletion.sent == SentMessages::Erased {

@@ -14,6 +14,7 @@ use crate::sql::entity::{
 use crate::sql::error::StoreError;
 use crate::sql::fence::{Access, Removal};
 use crate::sql::log::{self, Content, Piece};
+use crate::sql::model::Model as _;
 use crate::sql::param::{param, params};
 use crate::sql::statement::Cell;
 use crate::sql::store::Database;
@@ -34,32 +35,51 @@ pub async fn remove_traces(
     conversation: &ConversationId,
     account: &AccountId,
 ) -> Result<Removal, StoreError> {
-    let key = &database.keys().account(account);
     database
         .transact(Access::Write, async |transaction| {
             if !transaction.may_remove(&conversation.0, epoch).await? {
                 return Ok(Removal::Copying);
             }
-            // The erasure waits until a copy has this record, and with it the erased entries of its slot.
-            let slot = Cell::Number(placement::slot(&conversation.0).0.into());
-            let conversation_key = Cell::bytes(&database.keys().conversation(conversation));
-            transaction.note_deletions(&ROOM_MEMBER, &[vec![slot, conversation_key, Cell::bytes(key)]]);
-            // States before cursors, as `cursor::save_positions` locks them.
-            for table in [&MEMBER_STATE, &MEMBER, &ROOM_MEMBER] {
-                let condition = "slot = ? AND conversation = ? AND account = ?";
-                let mut values = transaction.conversation_key(conversation);
-                values.push(param(key));
-                let deleted = transaction.delete_where(table, condition, values).await?;
-                if deleted > 0 && table.code == ROOM_MEMBER.code {
-                    transaction
-                        .written
-                        .report(&[])
-                        .add_delivery(*conversation, Seq(0), [account]);
-                }
-            }
+            remove_traces_in(transaction, &[*conversation], account).await?;
             Ok(Removal::Done)
         })
         .await
+}
+
+/// [`remove_traces`] for a few conversations, whose rows may be deleted.
+pub(super) async fn remove_traces_in(
+    transaction: &mut Transaction,
+    conversations: &[ConversationId],
+    account: &AccountId,
+) -> Result<(), StoreError> {
+    if conversations.is_empty() {
+        return Ok(());
+    }
+    let key = transaction.database.keys().account(account);
+    let mut values = Vec::new();
+    for conversation in conversations {
+        // The erasure waits until a copy has this record, and with it the erased entries of its slot.
+        let slot = Cell::Number(placement::slot(&conversation.0).0.into());
+        let conversation_key = Cell::bytes(&transaction.database.keys().conversation(conversation));
+        transaction.note_deletions(&ROOM_MEMBER, &[vec![slot, conversation_key, Cell::bytes(&key)]]);
+        values.extend(transaction.conversation_key(conversation));
+        values.push(param(key));
+    }
+    // A join with the keys could delete only one of an account's cursors on PostgreSQL.
+    let condition = vec!["slot = ? AND conversation = ? AND account = ?"; conversations.len()].join(" OR ");
+    // States before cursors, as `cursor::save_positions` locks them.
+    for table in [&MEMBER_STATE, &MEMBER, &ROOM_MEMBER] {
+        let deleted = transaction
+            .delete_where(table, &condition, values.clone())
+            .await?;
+        if deleted > 0 && table.code == ROOM_MEMBER.code {
+            let record = transaction.written.report(&[]);
+            for conversation in conversations {
+                record.add_delivery(*conversation, Seq(0), [account]);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Removes a conversation from an account's list. Safe to repeat.
@@ -69,17 +89,31 @@ pub async fn remove_listing(
     account: &AccountId,
     conversation: &ConversationId,
 ) -> Result<Removal, StoreError> {
-    let keys = database.keys();
-    let owner = &keys.account(account);
-    let listed = &keys.conversation(conversation);
+    remove_listings(database, epoch, account, std::slice::from_ref(conversation)).await
+}
+
+/// [`remove_listing`] for several conversations.
+pub async fn remove_listings(
+    database: &Database,
+    epoch: Epoch,
+    account: &AccountId,
+    conversations: &[ConversationId],
+) -> Result<Removal, StoreError> {
+    let slot = placement::slot(account.as_bytes());
+    let owner = database.keys().account(account);
+    let mut keys = Vec::with_capacity(conversations.len());
+    for conversation in conversations {
+        let listed = database.keys().conversation(conversation);
+        keys.push(entity::AccountConversation::key_cells((slot, owner, listed)));
+    }
+    let keys = &keys;
     database
         .transact(Access::Write, async |transaction| {
             if !transaction.may_remove(account.as_bytes(), epoch).await? {
                 return Ok(Removal::Copying);
             }
-            let key = (placement::slot(account.as_bytes()), *owner, *listed);
             transaction
-                .delete_by_key::<entity::AccountConversation>(key)
+                .delete_keys(&ACCOUNT_CONVERSATION, keys.clone())
                 .await?;
             Ok(Removal::Done)
         })

@@ -1,12 +1,12 @@
 //! Removes a deleted account from a room.
 
-use tim_core::conversation::{Rank, Room, RoomMember, Standing, Windows};
+use tim_core::conversation::{ConversationState, Rank, Room, RoomMember, Standing, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, RoomId, Seq, Slot};
 use tim_core::placement;
 
 use super::{change_key_epoch, scrub_replica};
 use crate::operations::load;
-use crate::sql::entity::ROOM_MEMBER;
+use crate::sql::entity::{self, ROOM_MEMBER};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::index_row::IndexRow;
@@ -184,59 +184,147 @@ async fn detach_from_room_in(
     let members = rows_of(transaction, id, &conversation, account, successor).await?;
     let row = members.iter().find(|member| member.account == *account);
     let was_member = row.is_some_and(|row| row.standing.is_member());
-    let version = state.version.next().0 as i64;
     let hands_over = room.founder == *account && !room.cancelled;
     let successor_row = members.iter().find(|member| Some(&member.account) == successor);
     let others = room.members as usize > usize::from(was_member) + passed_over;
     if hands_over && others && !successor_row.is_some_and(|row| row.standing.is_member()) {
         return Ok(Detached::Again);
     }
-    let mut left = room.without_account(account, was_member, successor.filter(|_| others), state.head);
-    left.update_mandates(&room, state.last_timestamp_ns);
-    let stands =
-        row.is_some_and(|row| row.standing != Standing::default() || row.windows != Windows::default());
+    let left = remaining(&room, &state, (account, row), successor.filter(|_| others));
     let done = if scrub_replica(transaction, id, &state, account, Some(&left)).await? {
         Detached::Restate
     } else {
         Detached::Done
     };
-    if left == room && !stands {
-        return Ok(done);
-    }
-    let changed = conversation::row(transaction, id, &state, ROOM_RELATIONS);
-    transaction.upsert(vec![changed]).await?;
-    change_key_epoch(transaction, id, &state, account.as_bytes()).await?;
-    replace_room(transaction, (slot, conversation), &room, &left, version).await?;
-    transaction
-        .written
-        .report(&[])
-        .add_delivery(*id, state.head, was_member.then_some(account));
-    let nothing = row.map(|_| RoomMember::non_member(account.clone()));
     let heir = members
         .iter()
         .find(|member| hands_over && member.account == left.founder);
-    for member in nothing.into_iter().chain(heir.and_then(RoomMember::as_successor)) {
-        let changed = room::member_row(&transaction.database, slot, &conversation, &member, version)?;
-        transaction.upsert(vec![changed]).await?;
-    }
-    let Some(now_ns) = announce_ns else {
-        return Ok(done);
+    let leaving = Leaving {
+        id,
+        state: &state,
+        before: &room,
+        after: &left,
+        account,
+        row,
+        heir,
     };
-    let events = outbox::events_of_departure(
-        &transaction.database,
-        &Departure {
-            account,
-            was_member,
-            before: &room,
-            after: &left,
-            version,
-            at_ns: now_ns.max(state.last_timestamp_ns.saturating_add(1)),
-        },
-    )?;
-    if !events.is_empty() {
-        transaction.insert_new(events).await?;
+    let mut rows = Detachments::default();
+    if rows.add(transaction, &leaving, announce_ns)? {
+        rows.write(transaction).await?;
+        change_key_epoch(transaction, id, &state, account.as_bytes()).await?;
     }
     Ok(done)
+}
+
+/// Returns a room without an account, given the account's row.
+pub(super) fn remaining(
+    room: &Room,
+    state: &ConversationState,
+    (account, row): (&AccountId, Option<&RoomMember>),
+    successor: Option<&AccountId>,
+) -> Room {
+    let was_member = row.is_some_and(|row| row.standing.is_member());
+    let mut left = room.without_account(account, was_member, successor, state.head);
+    left.update_mandates(room, state.last_timestamp_ns);
+    left
+}
+
+/// An account's removal from a locked room.
+pub(super) struct Leaving<'a> {
+    pub(super) id: &'a ConversationId,
+    pub(super) state: &'a ConversationState,
+    pub(super) before: &'a Room,
+    pub(super) after: &'a Room,
+    pub(super) account: &'a AccountId,
+    pub(super) row: Option<&'a RoomMember>,
+    /// The row of the new founder.
+    pub(super) heir: Option<&'a RoomMember>,
+}
+
+/// The rows that remove an account from conversations. Each table takes one statement.
+#[derive(Default)]
+pub(super) struct Detachments {
+    pub(super) conversations: Vec<entity::Conversation>,
+    rooms: Vec<entity::Room>,
+    indexed: Vec<IndexRow>,
+    members: Vec<entity::RoomMember>,
+    events: Vec<entity::Outbox>,
+}
+
+impl Detachments {
+    /// Returns whether the removal changes anything.
+    pub(super) fn add(
+        &mut self,
+        transaction: &mut Transaction,
+        leaving: &Leaving<'_>,
+        announce_ns: Option<i64>,
+    ) -> Result<bool, StoreError> {
+        let &Leaving {
+            id,
+            state,
+            before,
+            after,
+            account,
+            row,
+            heir,
+        } = leaving;
+        let was_member = row.is_some_and(|row| row.standing.is_member());
+        let stands =
+            row.is_some_and(|row| row.standing != Standing::default() || row.windows != Windows::default());
+        if after == before && !stands {
+            return Ok(false);
+        }
+        transaction
+            .written
+            .report(&[])
+            .add_delivery(*id, state.head, was_member.then_some(account));
+        self.conversations
+            .push(conversation::row(transaction, id, state, ROOM_RELATIONS));
+        let database = &transaction.database;
+        let key = database.key_of(id);
+        let version = state.version.next().0 as i64;
+        self.rooms
+            .push(room::row(database, key.0, &key.1, after, version)?);
+        let level = database.features().level();
+        self.indexed.extend(IndexRow::of_changed_room(
+            level,
+            key,
+            Some(before),
+            after,
+            version,
+        ));
+        let nothing = row.map(|_| RoomMember::non_member(account.clone()));
+        for member in nothing.into_iter().chain(heir.and_then(RoomMember::as_successor)) {
+            self.members
+                .push(room::member_row(database, key.0, &key.1, &member, version)?);
+        }
+        if let Some(now_ns) = announce_ns {
+            let departure = Departure {
+                account,
+                was_member,
+                before,
+                after,
+                version,
+                at_ns: now_ns.max(state.last_timestamp_ns.saturating_add(1)),
+            };
+            self.events
+                .extend(outbox::events_of_departure(database, &departure)?);
+        }
+        Ok(true)
+    }
+
+    pub(super) async fn write(self, transaction: &mut Transaction) -> Result<(), StoreError> {
+        transaction.upsert(self.conversations).await?;
+        transaction.upsert(self.rooms).await?;
+        if !self.indexed.is_empty() {
+            account_index::write_subjects(transaction, self.indexed).await?;
+        }
+        transaction.upsert(self.members).await?;
+        if !self.events.is_empty() {
+            transaction.insert_new(self.events).await?;
+        }
+        Ok(())
+    }
 }
 
 pub(crate) async fn replace_room(

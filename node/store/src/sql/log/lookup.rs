@@ -5,7 +5,7 @@ use tim_core::conversation::EntryKind;
 use tim_core::id::Seq;
 
 use super::packed::fill;
-use super::{Content, Form, Position, SIZED_COLUMNS, SMALL_BYTES};
+use super::{Content, Form, Position, Rewritable, SIZED_COLUMNS, SMALL_BYTES};
 use crate::sql::admit::{BY_SEQ, ConversationKey};
 use crate::sql::column::Sealed;
 use crate::sql::dsn::Engine;
@@ -63,6 +63,27 @@ pub(crate) async fn at(
         found[index] = Some(entry);
     }
     fill(transaction, wanted, &mut found, content).await?;
+    Ok(found)
+}
+
+/// Returns the entry at each position for its replacement, unless it is missing, packed or larger than
+/// [`SMALL_BYTES`]. The caller has locked the conversations.
+#[tim_macros::boxed]
+pub(crate) async fn small_rows_at(
+    transaction: &Transaction,
+    wanted: &[Position],
+) -> Result<Vec<Option<Rewritable>>, StoreError> {
+    let columns = format!("{SIZED_COLUMNS}, m.client_key, m.version");
+    let query = query_at(transaction, wanted, &columns, "");
+    let rows: Vec<(usize, SizedEntry, Option<RowKey>, i64)> = transaction.fetch(query).await?;
+    let mut found = Vec::from_iter(wanted.iter().map(|_| None));
+    for (index, entry, client_key, version) in rows {
+        found[index] = entry.small.map(|stored| Rewritable {
+            stored,
+            form: Form::Row { client_key },
+            version,
+        });
+    }
     Ok(found)
 }
 
