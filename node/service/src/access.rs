@@ -1,7 +1,6 @@
 //! The permissions that several features check.
 
 pub(crate) mod addresses;
-mod common_rooms;
 mod content;
 mod direct;
 mod erasure;

@@ -14,6 +14,7 @@ pub mod attachments;
 pub mod bots;
 mod chat;
 mod command;
+mod common_rooms;
 mod content;
 pub mod declared_rooms;
 pub mod default_rooms;

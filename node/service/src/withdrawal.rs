@@ -4,6 +4,7 @@
 //! further commits, which a crash can lose, and misses an invitation that is concurrent in another data
 //! centre. So every use of an invitation checks it again first, with [`withdraw_if_ended`].
 
+use crate::common_rooms::{CommonRooms, FirstPage};
 use crate::draft::Draft;
 use crate::principal::Principal;
 use futures::future::{join_all, join4};
@@ -11,7 +12,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::{Report, node, storage};
-use tim_core::conversation::{Invitation, Rank, Refusal, Room, RoomMember, RoomOperation};
+use tim_core::conversation::{Invitation, Rank, Refusal, Room, RoomMember, RoomOperation, Standing};
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_core::placement;
 use tim_core::submit::Outcome;
@@ -97,16 +98,24 @@ pub(crate) async fn withdraw_between(
     if !has_invitations(runtime) {
         return Ok(());
     }
-    for (room, standing) in runtime.databases.rooms_of(invitee).await? {
-        if standing.is_invited()
-            && let row = runtime.databases.room_member(&room, invitee).await?
-            && let Some(found) = invitation(runtime, &room, row).await?
-            && found.inviter.as_ref() == Some(inviter)
-        {
-            withdraw(runtime, room, found.invitee).await?;
+    // An inviter always has the room in its list.
+    let databases = &runtime.databases;
+    let first = FirstPage::read(databases, invitee).await?;
+    let mut common = CommonRooms::new(invitee, &first, inviter);
+    loop {
+        let rooms = common.more(databases, Standing::is_invited).await?;
+        if rooms.is_empty() {
+            return Ok(());
+        }
+        for room in rooms {
+            let row = databases.room_member(&room, invitee).await?;
+            if let Some(found) = invitation(runtime, &room, row).await?
+                && found.inviter.as_ref() == Some(inviter)
+            {
+                withdraw(runtime, room, found.invitee).await?;
+            }
         }
     }
-    Ok(())
 }
 
 /// Withdraws an account's invitations to all rooms. An inviter always has the room in its conversation list.

@@ -117,7 +117,9 @@ pub(crate) async fn route_body(
     let small = state.access.config().body_bytes_max as usize;
     let most = allowance.bytes.max(small);
     // `admin.requests_max` bounds the memory of the smaller kinds.
-    let turn = extensions.get::<BulkTurn>().filter(|_| matches!(kind, BodyKind::Members | BodyKind::Batch));
+    let turn = extensions
+        .get::<BulkTurn>()
+        .filter(|_| matches!(kind, BodyKind::Members | BodyKind::Batch));
     let read = match turn {
         Some(turn) if body.size_hint().lower() <= most as u64 => {
             read_in_turn(body, small, most, turn, state).await

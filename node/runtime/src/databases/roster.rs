@@ -43,7 +43,11 @@ forward! {
 impl Databases {
     /// Keeps the peers and rooms that are in an account's list, in order. It reads no other row of the list.
     #[crate::boxed]
-    pub async fn listed_among(&self, account: &AccountId, wanted: Vec<Listed>) -> Result<Vec<ListedConversation>, Report> {
+    pub async fn listed_among(
+        &self,
+        account: &AccountId,
+        wanted: Vec<Listed>,
+    ) -> Result<Vec<ListedConversation>, Report> {
         let mut entries = Vec::with_capacity(wanted.len());
         for what in &wanted {
             let conversation = match what {

@@ -5,11 +5,11 @@
 //! for an ID that does not exist. A user *writes* only to friends and to the present members of the rooms in
 //! which it may write. Only administrators create these relations.
 
-use super::common_rooms::{CommonRooms, FirstPage};
 use super::tenants::names;
 use super::{AccessControl, Pace};
 use crate::chat::Chat;
 use crate::command::Command;
+use crate::common_rooms::{CommonRooms, FirstPage};
 use crate::error::Error;
 use crate::policy::MissingRoom;
 use crate::principal::Principal;
@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_config::Reach;
-use tim_core::conversation::{Operation, Refusal, RoomOperation};
+use tim_core::conversation::{Operation, Refusal, RoomOperation, Standing};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::clock;
 use tim_node_runtime::expiring::ExpiringCache;
@@ -180,7 +180,8 @@ impl AccessControl {
         let first = FirstPage::read(databases, viewer).await?;
         let mut strangers = BTreeSet::new();
         while let Some(account) = unknown.pop_first() {
-            let mut rooms = CommonRooms::new(viewer, &first, &account).more(databases).await?;
+            let mut common = CommonRooms::new(viewer, &first, &account);
+            let mut rooms = common.more(databases, Standing::is_member).await?;
             let Some(room) = rooms.pop() else {
                 strangers.insert(account);
                 continue;
@@ -230,7 +231,7 @@ impl AccessControl {
         let mut common = CommonRooms::new(from, &first, to);
         let mut reason = Refusal::NotFriends;
         loop {
-            let rooms = common.more(databases).await?;
+            let rooms = common.more(databases, Standing::is_member).await?;
             if rooms.is_empty() {
                 return Err(reason.into());
             }

@@ -28,7 +28,7 @@ use crate::tables::{conversation, erasure_marker, room};
 
 /// The most conversations of one call. Their entries then take at most 16 MiB.
 pub const BATCH_MAX: usize = 32;
-/// The longest log that a batch erases. It has no complete segment, and so nothing that indexes one.
+/// The longest log that a batch erases. It has no complete segment, and so no search filter.
 const ENTRIES_MAX: u64 = 64;
 
 const _: () = assert!(ENTRIES_MAX < SEGMENT);
@@ -106,7 +106,8 @@ async fn lock(
     Ok((locked, results.collect()))
 }
 
-/// Returns key rows whose places are positions in `locked`, for the conversations or an account's rows in them.
+/// Returns key rows for the conversations, or for an account's rows in them. A place is a position in
+/// `locked`.
 fn keys_of(locked: &[Locked], account: Option<&RowKey>) -> KeyRows {
     let mut keys = KeyRows::new();
     for (place, one) in (0..).zip(locked) {
@@ -215,7 +216,8 @@ async fn erase_all_in(
     Ok(results)
 }
 
-/// Returns the conversations whose entries are all small rows to which nothing else refers, with those entries.
+/// Returns the conversations whose entries are all small rows to which nothing else refers, with those
+/// entries.
 async fn simple_logs(
     transaction: &Transaction,
     locked: Vec<Locked>,

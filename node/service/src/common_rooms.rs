@@ -4,6 +4,7 @@
 //! continues in the other from where that page has ended. It is complete as soon as either list ends.
 
 use tim_catalogue::Report;
+use tim_core::conversation::Standing;
 use tim_core::id::{AccountId, ConversationId, RoomId};
 use tim_node_runtime::databases::Databases;
 use tim_store::{Listed, ListedConversation};
@@ -13,15 +14,15 @@ const FIRST_PAGE_ROWS: usize = 32;
 const PAGE_ROWS_MAX: usize = 256;
 
 /// The beginning of a caller's list, which all searches of one request share.
-pub(super) struct FirstPage(Vec<ListedConversation>);
+pub(crate) struct FirstPage(Vec<ListedConversation>);
 
 impl FirstPage {
-    pub(super) async fn read(databases: &Databases, caller: &AccountId) -> Result<Self, Report> {
+    pub(crate) async fn read(databases: &Databases, caller: &AccountId) -> Result<Self, Report> {
         Ok(Self(databases.list_page(caller, None, FIRST_PAGE_ROWS).await?))
     }
 }
 
-pub(super) struct CommonRooms<'a> {
+pub(crate) struct CommonRooms<'a> {
     caller: &'a AccountId,
     first: &'a FirstPage,
     /// The account whose page is next, and the other one.
@@ -32,7 +33,7 @@ pub(super) struct CommonRooms<'a> {
 }
 
 impl<'a> CommonRooms<'a> {
-    pub(super) fn new(caller: &'a AccountId, first: &'a FirstPage, target: &'a AccountId) -> Self {
+    pub(crate) fn new(caller: &'a AccountId, first: &'a FirstPage, target: &'a AccountId) -> Self {
         Self {
             caller,
             first,
@@ -43,12 +44,16 @@ impl<'a> CommonRooms<'a> {
         }
     }
 
-    /// Returns some more rooms that the caller is in, and that the target is in or has been in. The result is
+    /// Returns some more rooms of the target's list in which the caller has a wanted standing. The result is
     /// empty only at the end.
     #[crate::boxed]
-    pub(super) async fn more(&mut self, databases: &Databases) -> Result<Vec<RoomId>, Report> {
-        let mut joined = Vec::new();
-        while joined.is_empty() && !self.has_ended {
+    pub(crate) async fn more(
+        &mut self,
+        databases: &Databases,
+        is_wanted: fn(Standing) -> bool,
+    ) -> Result<Vec<RoomId>, Report> {
+        let mut found = Vec::new();
+        while found.is_empty() && !self.has_ended {
             let [paged, other] = self.order;
             let page = match self.after {
                 None => self.first.0.clone(),
@@ -63,11 +68,11 @@ impl<'a> CommonRooms<'a> {
             rooms.retain(|what| matches!(what, Listed::Room(_)));
             let common = databases.listed_among(other, rooms).await?;
             for (room, standing) in databases.rooms_among(self.caller, common).await? {
-                if standing.is_member() {
-                    joined.push(room);
+                if is_wanted(standing) {
+                    found.push(room);
                 }
             }
         }
-        Ok(joined)
+        Ok(found)
     }
 }
