@@ -9,7 +9,7 @@ use tim_client::wire::extension::{
     self, TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant,
     TimHistoryItem, TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits,
     TimLinkPreview, TimMention, TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush,
-    TimReaction, TimReceipt, TimRequest, TimResponse, TimSessionName,
+    TimReaction, TimReactionCount, TimReceipt, TimRequest, TimResponse, TimSessionName,
 };
 use tim_client::wire::frame::{client_frame, confirmation_frame, server_frame};
 use tim_client::wire::{
@@ -311,6 +311,11 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
         "TimReaction",
         "An account's reaction to a message.",
         TimReaction::FIELDS,
+    ),
+    (
+        "TimReactionCount",
+        "The number of accounts with the same reaction.",
+        TimReactionCount::FIELDS,
     ),
     ("TimReceipt", "A member's read position.", TimReceipt::FIELDS),
     (

@@ -37,6 +37,7 @@ mod judge;
 mod keys;
 mod member_state;
 mod pins;
+mod reaction_counts;
 mod refusal;
 mod relation;
 pub mod replica;
@@ -50,7 +51,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{AccountId, DeviceClass, Seq, Version};
 
-pub use annotations::{Annotations, MAX_EDITS, MAX_REACTIONS, Reaction};
+pub use annotations::{
+    Annotations, FIRST_REACTIONS, MAX_EDITS, MAX_LISTED_REACTIONS, MAX_REACTIONS, Reaction, UnlistedReaction,
+};
 pub use batch::{BatchResult, ConversationBatch, ConversationOutcome, FenceRefusal, Verdict};
 pub use entry::{Entry, EntryKind, KnownEntry};
 pub use erasure::SentMessages;
@@ -64,6 +67,7 @@ pub use keys::{
 };
 pub use member_state::{Flag, MemberState, MemberStateChange, Prefix};
 pub use pins::{MAX_PINS, PinChange, Pins};
+pub use reaction_counts::{CountedAs, ReactionCounts};
 pub use refusal::Refusal;
 pub use relation::{Relation, Relations, Side};
 pub use replica::{

@@ -19,6 +19,7 @@ mod network;
 mod operation;
 mod pins;
 mod push;
+mod reactions;
 pub mod receipts;
 pub mod recent_messages;
 mod reports;

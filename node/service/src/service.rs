@@ -22,6 +22,7 @@ use crate::presence::Presence;
 use crate::push::Push;
 use crate::search::Search;
 use crate::send::SendPath;
+use crate::send::reactions::plain_text;
 use crate::streamed::Streams;
 use crate::tenants::Tenants;
 use std::sync::Arc;
@@ -64,6 +65,7 @@ pub struct Service {
 impl Service {
     pub fn new(runtime: Arc<Runtime>, accounts: Accounts, push: Push, network: Option<Arc<Network>>) -> Self {
         runtime.databases.store().merge_edits_with(merge_stored_edit);
+        runtime.databases.store().count_reactions_with(plain_text);
         runtime.databases.store().find_mentions_with(mentioned_by);
         let tenants = Arc::new(Tenants::new(&runtime));
         let accounts = Arc::new(accounts);

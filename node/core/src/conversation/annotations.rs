@@ -8,13 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, EventRef, SentMessages};
+use super::{CountedAs, Entry, EventRef, ReactionCounts, SentMessages};
 use crate::id::{AccountId, Mid, Seq};
 
 /// The most edits of one message that a data centre accepts.
 pub const MAX_EDITS: usize = 100;
 /// The most accounts whose reactions to one message a data centre accepts.
-pub const MAX_REACTIONS: usize = 1_000;
+pub const MAX_REACTIONS: usize = 10_000;
+/// The same where reactions cannot be counted: in an encrypted conversation, and while the store must list
+/// them all in one row.
+pub const MAX_LISTED_REACTIONS: usize = 1_000;
+/// How many reactions stay listed when the others are counted.
+pub const FIRST_REACTIONS: usize = 8;
+/// Up to this number, history lists all reactions even for a client that accepts counts. A client can follow
+/// a complete list by deliveries alone, whereas it has to fetch counts again.
+const FEW_REACTIONS_MAX: usize = 32;
 
 /// An account's latest reaction entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,14 +47,28 @@ impl Reaction {
     }
 }
 
+/// A reaction that [`Annotations::unlisted`] counts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnlistedReaction {
+    /// Its author.
+    pub account: AccountId,
+    /// The reaction itself.
+    pub reaction: Reaction,
+    /// The count that includes it.
+    pub counted_as: CountedAs,
+}
+
 /// The annotations of one message. They are stored with postcard, so fields are only added at the end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Annotations {
     /// The edit entries in the order of history. The last holds the current content, and the others are
     /// erased.
     pub edits: BTreeMap<EventRef, Seq>,
-    /// The reactions by account.
+    /// The listed reactions by account. A change needs every reaction that it replaces or erases here.
     pub reactions: BTreeMap<AccountId, Reaction>,
+    /// The other reactions. Older rows lack it, so the store appends it to the encoded annotations.
+    #[serde(skip)]
+    pub unlisted: ReactionCounts,
 }
 
 impl Annotations {
@@ -81,6 +103,46 @@ impl Annotations {
         other.filter(|other| *other != entry.seq)
     }
 
+    /// Returns how many accounts have a reaction, including a removed one.
+    #[must_use]
+    pub fn reaction_count(&self) -> usize {
+        self.reactions.len() + self.unlisted.total()
+    }
+
+    /// Returns whether the counts may include a reaction of `account`.
+    #[must_use]
+    pub fn may_count(&self, account: &AccountId) -> bool {
+        !self.unlisted.is_empty() && !self.reactions.contains_key(account)
+    }
+
+    /// Moves a reaction from the counts to the list.
+    pub fn list(&mut self, unlisted: UnlistedReaction) {
+        self.unlisted.remove(&unlisted.counted_as);
+        self.reactions.insert(unlisted.account, unlisted.reaction);
+    }
+
+    /// Returns whether a client that accepts counts gets them for this message.
+    #[must_use]
+    pub fn is_shown_as_counts(&self) -> bool {
+        self.reaction_count() > FEW_REACTIONS_MAX && !self.unlisted.has_encrypted()
+    }
+
+    /// Moves the reactions to the counts, except the first few, the viewer's, and the encrypted ones, for
+    /// which `text_of` returns `None`.
+    pub fn count_for(&mut self, viewer: &AccountId, text_of: impl Fn(&Bytes) -> Option<String>) {
+        let mut listed = Vec::from_iter(std::mem::take(&mut self.reactions));
+        listed.sort_by_key(|(_, reaction)| reaction.timestamp_ns);
+        for (index, (account, reaction)) in listed.into_iter().enumerate() {
+            let stays = index < FIRST_REACTIONS || account == *viewer;
+            let text = if stays { None } else { text_of(&reaction.body) };
+            if text.is_some() {
+                self.unlisted.add(text);
+            } else {
+                self.reactions.insert(account, reaction);
+            }
+        }
+    }
+
     /// Returns the accounts whose reaction `after` has removed or replaced.
     #[must_use]
     pub fn erased_reactions(&self, after: &Self) -> Vec<AccountId> {
@@ -99,7 +161,7 @@ impl Annotations {
         self.edits.values().next_back().copied()
     }
 
-    /// Returns the `seq`s of all edits and current reactions, in order. One that was sent to two data centres
+    /// Returns the `seq`s of all edits and listed reactions, in order. One that was sent to two data centres
     /// has two `mid`s but one `seq`.
     #[must_use]
     pub fn places(&self) -> Vec<Seq> {
@@ -111,7 +173,7 @@ impl Annotations {
     /// Returns whether there is neither an edit nor a reaction.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.edits.is_empty() && self.reactions.is_empty()
+        self.edits.is_empty() && self.reactions.is_empty() && self.unlisted.is_empty()
     }
 
     /// Returns the annotations without the reaction of a deleted account, or `None` if nothing changes.

@@ -56,6 +56,8 @@ pub struct Found<'a> {
     pub targets: &'a [KnownEntry],
     /// The annotations of the targets; those without a row are left out.
     pub annotations: &'a [(Seq, Annotations)],
+    /// Whether the store can count reactions instead of listing them, which allows more.
+    pub counts_reactions: bool,
     /// The rows of the accounts that submissions to a room concern; those without a row are left out.
     pub members: &'a [RoomMember],
     /// Set if the cluster replicates to other data centres.
@@ -113,6 +115,7 @@ pub fn decide_with(
         erased: Vec::new(),
         replaced: Vec::new(),
         annotations: found.annotations,
+        counts_reactions: found.counts_reactions,
         changed_annotations: BTreeMap::new(),
         members: rows_by_account(found.members),
         changed_members: BTreeMap::new(),
@@ -223,6 +226,7 @@ pub struct Decider<'a> {
     /// The edit or reaction that the entry about to be stored replaces.
     replaced: Vec<Seq>,
     annotations: &'a [(Seq, Annotations)],
+    counts_reactions: bool,
     changed_annotations: BTreeMap<Seq, Option<Annotations>>,
     /// Room member rows, including the changes of this batch.
     members: BTreeMap<AccountId, RoomMember>,

@@ -7,11 +7,12 @@ use crate::session::{Input, Mailbox, Requester};
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::Report;
-use tim_core::conversation::Entry;
+use tim_core::conversation::{Annotations, Entry};
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Mid, Seq, Slot};
 use tim_core::inbox::{HistoryRange, Visibility};
 use tim_core::placement;
 use tim_core::session::{self, Event};
+use tim_store::history::{ReactionCursor, ReactionPage};
 use tim_store::job::KeyCursor;
 use tim_store::search_filter::{self, FilterQuery, Sifted};
 use tim_store::{
@@ -392,8 +393,53 @@ impl Databases {
         .await
     }
 
+    /// See [`tim_store::history::reaction_page`].
+    #[crate::boxed]
+    pub async fn reaction_page(
+        &self,
+        conversation: &ConversationId,
+        visibility: &Visibility,
+        mid: Mid,
+        after: Option<ReactionCursor>,
+        limit: usize,
+    ) -> Result<Option<ReactionPage>, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            let read = history::reaction_page(&database, epoch, conversation, visibility, mid, after, limit);
+            Priority::Interactive.at_most(read).await
+        })
+        .await
+    }
+
+    /// Makes the annotations of messages list an account's reactions. It reads nothing unless their counts
+    /// may include one.
+    #[crate::boxed]
+    pub async fn list_reactions_of(
+        &self,
+        conversation: &ConversationId,
+        account: &AccountId,
+        mut messages: Vec<(Seq, &mut Annotations)>,
+    ) -> Result<(), Report> {
+        messages.retain(|(_, annotations)| annotations.may_count(account));
+        if messages.is_empty() {
+            return Ok(());
+        }
+        let positions = Vec::from_iter(messages.iter().map(|(seq, _)| *seq));
+        let positions = positions.as_slice();
+        let found = self
+            .at(&conversation.0, false, |database, epoch| async move {
+                history::unlisted_reactions(&database, epoch, conversation, account, positions).await
+            })
+            .await?;
+        for ((_, annotations), unlisted) in messages.into_iter().zip(found) {
+            if let Some(unlisted) = unlisted {
+                annotations.list(unlisted);
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the annotations and latest edits of messages, in order. If they exceed `max_bytes` in one
-    /// database, only a prefix of at least two is returned.
+    /// database, only a prefix of at least two is returned. Of many reactions, only the first few are listed.
     #[crate::boxed]
     pub async fn annotations(
         &self,

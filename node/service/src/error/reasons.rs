@@ -220,7 +220,7 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         ),
         Refusal::TooManyAnnotations => rule(
             "too_many_annotations",
-            "the message has reached its limit of 100 edits or of reactions from 1000 accounts",
+            "the message has reached its limit of 100 edits or of reactions from 10000 accounts (1000 if it is encrypted, or during an upgrade)",
             "send a new message instead",
         ),
         Refusal::EncryptionRequired => Explanation {

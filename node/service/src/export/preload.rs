@@ -106,8 +106,11 @@ async fn read_logs(
             };
             log.push((entry, annotated));
         }
-        let members = None;
-        short.insert(id, Short { state, log, members });
+        // Only a page of history lists all reactions to a message that has many.
+        if log.iter().all(|(_, known)| known.annotations.unlisted.is_empty()) {
+            let members = None;
+            short.insert(id, Short { state, log, members });
+        }
     }
     Ok(short)
 }

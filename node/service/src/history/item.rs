@@ -3,12 +3,12 @@
 use crate::content::edit::merge_edit;
 use crate::tim::stored_message;
 use std::collections::BTreeSet;
-use tim_core::conversation::{Annotations, Entry};
+use tim_core::conversation::{Annotations, Entry, Reaction};
 use tim_core::id::AccountId;
 use tim_node_runtime::session::Envelope;
 use tim_store::Annotated;
 use tim_wire::extension::message::{KEY_EPOCH, TWIN_MIDS};
-use tim_wire::extension::{TimHistoryItem, TimReaction};
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimReactionCount};
 use tim_wire::{Encoding, TimMessage, WireStruct as _};
 
 /// An upper bound for the bytes of a response around its messages.
@@ -32,6 +32,11 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
     let edit = edit.and_then(|edit| stored_message(edit, viewer, false));
     let (reactions, mut targets): (Vec<_>, Vec<_>) = reactions(&annotated.annotations).into_iter().unzip();
     targets.push(edit.as_ref().and_then(|edit| edit.mid));
+    let counts = annotated.annotations.unlisted.by_text().into_iter();
+    let counts = Vec::from_iter(counts.map(|(text, count)| TimReactionCount {
+        text: text.to_owned(),
+        count: count.cast_signed(),
+    }));
     Some(TimHistoryItem {
         edited_at: edit.as_ref().and_then(|edit| edit.timestamp).or_else(|| {
             entry
@@ -44,6 +49,7 @@ pub(crate) fn item(entry: &Entry, annotated: &Annotated, viewer: &AccountId) -> 
             None => with_twin_mids(original, targets),
         },
         reactions: (!reactions.is_empty()).then_some(reactions),
+        more_reactions: (!counts.is_empty()).then_some(counts),
         peer: None,
         room: None,
     })
@@ -66,19 +72,23 @@ fn with_twin_mids(mut message: TimMessage, targets: Vec<Option<i64>>) -> TimMess
 /// Oldest first, each with the `mid` that it names. Removed reactions are included, so that a client can
 /// discard an older one that is delivered later.
 fn reactions(annotations: &Annotations) -> Vec<(TimReaction, Option<i64>)> {
-    let decoded = annotations.reactions.iter().filter_map(|(account, reaction)| {
-        let message = Envelope::open(&reaction.body).ok()?.message().ok()?;
-        let reaction = TimReaction {
-            account: account.as_str().to_owned(),
-            text: message.data_string.unwrap_or_default(),
-            timestamp: reaction.timestamp_ns,
-            data: message.data_binary,
-        };
-        Some((reaction, message.mid))
-    });
+    let stored = annotations.reactions.iter();
+    let decoded = stored.filter_map(|(account, reaction)| decode_reaction(account, reaction));
     let mut reactions: Vec<_> = decoded.collect();
     reactions.sort_by_key(|(reaction, _)| reaction.timestamp);
     reactions
+}
+
+/// Returns a stored reaction with the `mid` that it names, or `None` if it is damaged.
+pub(crate) fn decode_reaction(account: &AccountId, stored: &Reaction) -> Option<(TimReaction, Option<i64>)> {
+    let message = Envelope::open(&stored.body).ok()?.message().ok()?;
+    let reaction = TimReaction {
+        account: account.as_str().to_owned(),
+        text: message.data_string.unwrap_or_default(),
+        timestamp: stored.timestamp_ns,
+        data: message.data_binary,
+    };
+    Some((reaction, message.mid))
 }
 
 /// Measures an item of a response as JSON, which is the longer encoding.

@@ -3,7 +3,7 @@
 use super::operation::{Handler, Reply};
 use super::{
     accounts, attachments, calls, conversations, devices, directory, encryption, history, invitations,
-    moderation, network, pins, push, receipts, reports, search, streams, typing,
+    moderation, network, pins, push, reactions, receipts, reports, search, streams, typing,
 };
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
@@ -40,6 +40,7 @@ const FEATURES: &[Feature] = &[
     feature::<network::Request>(),
     feature::<pins::Request>(),
     feature::<push::Request>(),
+    feature::<reactions::Request>(),
     feature::<receipts::Request>(),
     feature::<reports::Request>(),
     feature::<search::Request>(),

@@ -1,6 +1,7 @@
 //! History with edits and reactions.
 
 use super::operation::{Declaration, Handler, Reply, declare};
+use super::reactions::count_reactions;
 use crate::chat::{Chat, PAGE_MESSAGES_MAX};
 use crate::fields::invalid;
 use crate::history::item::{RESPONSE_OVERHEAD_BYTES, encoded_bytes, items};
@@ -16,6 +17,7 @@ pub(super) struct Request {
     chat: Chat,
     range: HistoryRange,
     limit: u32,
+    accepts_counts: bool,
 }
 
 impl Handler for Request {
@@ -36,7 +38,12 @@ impl Handler for Request {
                         return Err(invalid("after", &format!("{after}; must not be negative")));
                     }
                 };
-                Ok(Self { chat, range, limit })
+                Ok(Self {
+                    chat,
+                    range,
+                    limit,
+                    accepts_counts: fields.count_reactions == Some(true),
+                })
             }),
         ];
 
@@ -48,10 +55,17 @@ impl Handler for Request {
         let limit = self.limit.min(PAGE_MESSAGES_MAX);
         let databases = &service.runtime.databases;
         let range = self.range;
-        let shape = PageShape::MESSENGER.up_to(head);
+        let shape = PageShape {
+            accepts_counts: self.accepts_counts,
+            ..PageShape::MESSENGER.up_to(head)
+        };
         let page =
             databases.annotated_history(&conversation, &visibility, range, limit + 1, bytes_max, shape);
-        Ok(response(page.await?, viewer, limit as usize, bytes_max))
+        let mut page = page.await?;
+        if self.accepts_counts {
+            count_reactions(databases, &conversation, viewer, &mut page).await?;
+        }
+        Ok(response(page, viewer, limit as usize, bytes_max))
     }
 }
 

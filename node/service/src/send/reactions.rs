@@ -8,6 +8,7 @@ use super::SendPath;
 use crate::chat::Chat;
 use crate::command::Body;
 use crate::error::Error;
+use bytes::Bytes;
 use tim_core::conversation::Reaction;
 use tim_core::id::{AccountId, ConversationId, MessageKey, Mid};
 use tim_node_runtime::databases::Databases;
@@ -25,6 +26,15 @@ pub(crate) fn is_removed(reaction: &Reaction) -> bool {
     message.is_ok_and(|message| is_empty(&message))
 }
 
+/// Returns the text of a stored reaction, unless it is encrypted.
+pub(crate) fn plain_text(body: &Bytes) -> Option<String> {
+    let message = Envelope::open(body).ok()?.message().ok()?;
+    if message.data_binary.is_some() {
+        return None;
+    }
+    Some(message.data_string.unwrap_or_default())
+}
+
 /// Returns an account's latest reaction to the message `mid`.
 pub(crate) async fn reaction_of(
     databases: &Databases,
@@ -38,10 +48,12 @@ pub(crate) async fn reaction_of(
     else {
         return Ok(None);
     };
-    let found = databases.annotations(&[(conversation, seq)], 0).await?;
-    Ok(found
-        .first()
-        .and_then(|found| found.annotations.reactions.get(author).cloned()))
+    let mut found = databases.annotations(&[(conversation, seq)], 0).await?;
+    let mut annotations = found.pop().unwrap_or_default().annotations;
+    databases
+        .list_reactions_of(&conversation, author, vec![(seq, &mut annotations)])
+        .await?;
+    Ok(annotations.reactions.remove(author))
 }
 
 impl SendPath {

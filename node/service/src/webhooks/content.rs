@@ -116,8 +116,16 @@ pub(super) async fn current(databases: &Databases, events: &[Event]) -> Result<V
     let mut is_current = Vec::with_capacity(live.len());
     while is_current.len() < live.len() {
         let rest = &messages[is_current.len()..];
-        for annotated in databases.annotations(rest, ANNOTATION_BYTES_MAX).await? {
-            is_current.push(live[is_current.len()].0.is_current(&annotated.annotations));
+        for mut annotated in databases.annotations(rest, ANNOTATION_BYTES_MAX).await? {
+            let (source, _) = &live[is_current.len()];
+            if matches!(source.change, Some((MessageChange::Reacted, _))) {
+                let (conversation, seq) = messages[is_current.len()];
+                let message = vec![(seq, &mut annotated.annotations)];
+                databases
+                    .list_reactions_of(&conversation, &source.entry.sender, message)
+                    .await?;
+            }
+            is_current.push(source.is_current(&annotated.annotations));
         }
     }
     let current = live

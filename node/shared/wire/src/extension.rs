@@ -24,7 +24,8 @@ pub use network::{TimHost, TimNetwork, TimOutbox, TimOutboxEvent, hosting, stand
 pub use request::{TimRequest, op, report};
 pub use response::{
     TimAttachment, TimConversation, TimDevice, TimEvent, TimHistoryItem, TimIce, TimIceServer, TimInvitation,
-    TimLimits, TimLinkPreview, TimMention, TimPush, TimReaction, TimReceipt, TimResponse, contact, event,
+    TimLimits, TimLinkPreview, TimMention, TimPush, TimReaction, TimReactionCount, TimReceipt, TimResponse,
+    contact, event,
 };
 
 /// The command number.

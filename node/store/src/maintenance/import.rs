@@ -226,7 +226,7 @@ async fn commit_in(
     transaction.insert_new(writes.new_conversations).await?;
     transaction.upsert(writes.conversations).await?;
     transaction.insert_new(writes.messages).await?;
-    annotation::write(transaction, writes.annotations).await?;
+    annotation::write_growing(transaction, writes.annotations).await?;
     transaction.insert_absent(writes.segments).await?;
     transaction.upsert(writes.rooms).await?;
     account_index::write_subjects(transaction, writes.indexed).await?;
@@ -254,6 +254,7 @@ impl Writes {
                 conversation: one.key,
                 seq: *seq,
                 annotations: annotations.clone(),
+                separate: versions.separate.get(seq).cloned().unwrap_or_default(),
                 version: versions.annotations.get(seq).copied().unwrap_or(0),
             });
         }

@@ -10,10 +10,13 @@ use tokio::time::Instant;
 
 use crate::sql::admit::ConversationKey;
 use crate::sql::damage::shown_conversation;
-use crate::sql::entity::{self, ANNOTATION, CONVERSATION, MESSAGE, MESSAGE_BLOCK, MOVING, SEARCH_FILTER};
+use crate::sql::entity::{
+    self, ANNOTATION, CONVERSATION, MESSAGE, MESSAGE_BLOCK, MOVING, REACTION, SEARCH_FILTER,
+};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::integrity::{authenticate_row, shown_key};
+use crate::sql::key_state::key_of;
 use crate::sql::log::{Repair, Repaired};
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::schema::{Kind, Table};
@@ -22,6 +25,7 @@ use crate::sql::statement::Row;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::throttle::Throttle;
+use crate::tables::annotation::separate;
 
 const PAGE_CONVERSATIONS: usize = 500;
 /// The findings that are logged per database.
@@ -177,18 +181,23 @@ impl Scan<'_> {
             table.name,
             shown_key(table, row)
         ));
-        let is_harmless =
-            [ANNOTATION.code, SEARCH_FILTER.code].contains(&table.code) && reason != Unsealable::Key.reason();
+        let is_harmless = [ANNOTATION.code, REACTION.code, SEARCH_FILTER.code].contains(&table.code)
+            && reason != Unsealable::Key.reason();
         if !is_harmless && !self.options.all {
             self.findings.remaining_rows += 1;
             return Ok(());
         }
         if !self.options.is_dry_run {
             let deletion = self.database.transact(Access::Write, async |transaction| {
-                hold(transaction, Slot(row[0].as_number() as u32)).await?;
+                let slot = Slot(row[0].as_number() as u32);
+                hold(transaction, slot).await?;
                 transaction
                     .delete_unchanged(table, std::slice::from_ref(row))
-                    .await
+                    .await?;
+                if table.code == ANNOTATION.code {
+                    delete_uncounted_reactions(transaction, slot, row).await?;
+                }
+                Ok(())
             });
             deletion.await?;
         }
@@ -245,4 +254,21 @@ async fn log_step(
         transaction.update(vec![row]).await?;
     }
     Ok(done)
+}
+
+/// Deletes the reactions that a deleted row of `tim_annotation` has counted. No erasure would find them.
+#[tim_macros::boxed]
+async fn delete_uncounted_reactions(
+    transaction: &Transaction,
+    slot: Slot,
+    row: &Row,
+) -> Result<(), StoreError> {
+    let conversation = key_of(&row[1]);
+    let seq = row[2].as_number();
+    // A commit may have rebuilt the row meanwhile.
+    let rebuilt = transaction.find::<entity::Annotation>((slot, conversation, seq));
+    if rebuilt.await?.is_none() {
+        separate::delete_of(transaction, ((slot, conversation), Seq(seq.unsigned_abs()))).await?;
+    }
+    Ok(())
 }

@@ -11,6 +11,7 @@ mod damage;
 mod disk_full;
 mod events;
 mod load;
+mod reactions;
 mod signed;
 mod withdrawn;
 mod write;
@@ -41,6 +42,7 @@ use cached::{commit_cached, explains_abort};
 use damage::repair_after_failure;
 use events::Decided;
 use load::{Loaded, Target, at, load, members_of, targets_of};
+use reactions::load_reactions;
 use signed::{load_twins, write_signed};
 use write::write_appended;
 
@@ -335,6 +337,9 @@ async fn commit_in(
     if has_signed {
         load_twins(transaction, prepared, &logged, (&mut loaded, &mut targets)).await?;
     }
+    if !targets.is_empty() {
+        load_reactions(transaction, prepared, &loaded, &mut targets).await?;
+    }
     let mut writes = write::Writes::default();
     let mut outcomes = Vec::with_capacity(prepared.len());
     for (place, one) in prepared.iter().enumerate() {
@@ -417,6 +422,7 @@ impl Locked<'_> {
         let annotations: Vec<_> = self.targets.iter().filter_map(Target::annotated).collect();
         let found = Found {
             annotations: &annotations,
+            counts_reactions: database.separates_reactions(),
             known: at(&loaded.known, place),
             targets: &erasable,
             members: self.members,

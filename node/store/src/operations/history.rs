@@ -7,6 +7,7 @@ mod annotated;
 mod events;
 mod forward;
 mod mentions;
+mod reactions;
 mod reader;
 mod search;
 mod walk;
@@ -33,6 +34,7 @@ pub use annotated::{AnnotatedPage, PageShape, annotated_page, existing_messages,
 pub(crate) use events::event_page;
 pub(crate) use mentions::mentions_in;
 pub use mentions::{MentionPage, MentionQuery, mentions};
+pub use reactions::{ReactionCursor, ReactionPage, reaction_page, unlisted_reactions};
 pub use reader::{HistoryReader, OwnRows, own_rows, reader};
 
 /// The minimum number of messages in a page, whatever their size. A client requests the page that starts with

@@ -147,7 +147,8 @@ entities! {
         unique: "tim_owed_order"(peer, kind, since_ns, subject) over All,
     }
 
-    /// The edits of a message and the reactions to it, by the `seq` of the entry that holds the message.
+    /// The edits of a message, its first reactions and the counts of the others, by the `seq` of the entry
+    /// that holds the message.
     Annotation, annotation, ANNOTATION = "tim_annotation" {
         key: { slot: RowSlot, conversation: KeyedId, seq: i64 },
         columns: { sealed: Sealed },
@@ -419,5 +420,13 @@ entities! {
         code: 185, layout: AsWritten, invalidates: Nothing,
         // Without the slot, like the indexes of `MESSAGE`.
         unique: "tim_search_filter_stale"(conversation, stale, first_seq) over Where("stale = 1"),
+    }
+
+    /// The reactions that `tim_annotation` only counts, one per message and account. Where a repartition
+    /// prevents its deletion, a row is emptied.
+    Reaction, reaction, REACTION = "tim_reaction" {
+        key: { slot: RowSlot, conversation: KeyedId, seq: i64, pseudonym: KeyedId },
+        columns: { sealed: Sealed },
+        code: 190, layout: ByKey, invalidates: UncachedUserData,
     }
 }

@@ -15,7 +15,7 @@ use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::log::BlockEntry;
 use crate::sql::seal::{MAX_SEALED_BYTES, Place};
-use crate::sql::store::{Database, FindMentions, MergeEdit, Store};
+use crate::sql::store::{Database, FindMentions, MergeEdit, ReactionText, Store};
 
 /// The most bytes that are encrypted with a body: the sender, its device class, the client ID and the content
 /// hash.
@@ -143,6 +143,12 @@ impl Store {
     /// Makes an edit replace the stored content of its message. The store does not know the format of bodies.
     pub fn merge_edits_with(&self, merge: MergeEdit) {
         self.shared.merge_edit.get_or_init(|| merge);
+    }
+
+    /// Makes commits count reactions by the text that `read` returns. Without it, all count as encrypted, and
+    /// history lists them.
+    pub fn count_reactions_with(&self, read: ReactionText) {
+        self.shared.reaction_text.get_or_init(|| read);
     }
 
     /// Makes commits index the mentions that `find` returns.

@@ -294,7 +294,7 @@ impl StorageKeys {
         self.keyed(b"report digest", &[encoded])
     }
 
-    /// An account's name in one conversation's rows of `tim_segment_account`.
+    /// An account's name in one conversation's rows of `tim_segment_account` and `tim_reaction`.
     pub(crate) fn pseudonym(&self, conversation: &RowKey, account: &AccountId) -> RowKey {
         self.keyed(b"pseudonym", &[conversation, account.as_bytes()])
     }

@@ -71,6 +71,7 @@ pub(crate) struct Shared {
     pub(crate) topology: RwLock<Option<Arc<Topology>>>,
     pub(crate) federation: OnceLock<Arc<Identity>>,
     pub(crate) merge_edit: OnceLock<MergeEdit>,
+    pub(crate) reaction_text: OnceLock<ReactionText>,
     pub(crate) find_mentions: OnceLock<FindMentions>,
     pub(crate) observer: OnceLock<Arc<dyn ConnectionObserver>>,
     pub(crate) protections: OnceLock<Protections>,
@@ -85,6 +86,9 @@ pub(crate) struct Shared {
 /// Takes the numbers of the recorded settings. Returns those to record instead, or a list of those that the
 /// configuration omits.
 pub type Protections = Box<dyn Fn(&BTreeSet<u16>) -> Result<BTreeSet<u16>, String> + Send + Sync>;
+
+/// Takes the body of a reaction, and returns its text unless it is encrypted.
+pub(crate) type ReactionText = fn(&bytes::Bytes) -> Option<String>;
 
 /// Takes the bodies of a message and of its edit, and returns the message's new body.
 pub(crate) type MergeEdit = fn(&bytes::Bytes, &bytes::Bytes) -> Option<bytes::Bytes>;
@@ -209,6 +213,7 @@ impl Store {
             topology: RwLock::default(),
             federation: OnceLock::new(),
             merge_edit: OnceLock::new(),
+            reaction_text: OnceLock::new(),
             find_mentions: OnceLock::new(),
             observer: OnceLock::new(),
             protections: OnceLock::new(),

@@ -4,8 +4,9 @@
 //! them for history.
 
 mod read;
+pub(crate) mod separate;
 
-use tim_core::conversation::Annotations;
+use tim_core::conversation::{Annotations, UnlistedReaction};
 use tim_core::id::{Seq, Slot};
 
 use crate::sql::column::{KeyedId, RowSlot, Sealed};
@@ -20,6 +21,7 @@ use crate::sql::statement::signed;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::tables::deletion::Deletion;
+use separate::Whose;
 
 pub use read::{Annotated, read};
 pub(crate) use read::{Prefetched, prefetch, read_in};
@@ -31,6 +33,8 @@ pub(crate) struct AnnotationRow {
     pub(crate) conversation: RowKey,
     pub(crate) seq: Seq,
     pub(crate) annotations: Annotations,
+    /// The reactions that were loaded into `annotations` from rows of their own, as they are stored.
+    pub(crate) separate: Vec<UnlistedReaction>,
     /// The stored version, or 0 if there is no row yet.
     pub(crate) version: i64,
 }
@@ -65,6 +69,7 @@ pub(crate) fn decrypt(
     for (reaction, seq) in annotations.reactions.values_mut().zip(places) {
         reaction.seq = seq;
     }
+    annotations.unlisted = fields.added().map_err(undecodable)?;
     Ok(annotations)
 }
 
@@ -76,6 +81,7 @@ pub(crate) fn decode_row(database: &Database, row: entity::Annotation) -> Result
         conversation: row.conversation.0,
         seq,
         annotations: decrypt(database, &row.conversation.0, seq, row.sealed)?,
+        separate: Vec::new(),
         version: row.version,
     })
 }
@@ -87,13 +93,37 @@ pub(crate) fn encode_row(database: &Database, row: &AnnotationRow) -> Result<ent
         &row.annotations,
         Vec::from_iter(reactions.map(|reaction| reaction.seq)),
     );
-    let sealed = database.encrypt(place(&ANNOTATION, &[&row.conversation]), &fields)?;
+    let keys = [&row.conversation];
+    let unlisted = &row.annotations.unlisted;
+    let sealed = if unlisted.is_empty() {
+        database.encrypt(place(&ANNOTATION, &keys), &fields)?
+    } else {
+        database.encrypt(place(&ANNOTATION, &keys), &(fields, unlisted))?
+    };
     Ok(row.model(sealed))
 }
 
 /// Stores changed rows under their next version, and deletes those that have become empty. The caller holds
 /// the locks of their conversations.
 pub(crate) async fn write(transaction: &mut Transaction, rows: Vec<AnnotationRow>) -> Result<(), StoreError> {
+    write_rows(transaction, rows, false).await
+}
+
+/// [`write()`] for rows that may have gained reactions. All but the first few get rows of their own.
+pub(crate) async fn write_growing(
+    transaction: &mut Transaction,
+    rows: Vec<AnnotationRow>,
+) -> Result<(), StoreError> {
+    let limits_lists = transaction.database.separates_reactions();
+    write_rows(transaction, rows, limits_lists).await
+}
+
+async fn write_rows(
+    transaction: &mut Transaction,
+    mut rows: Vec<AnnotationRow>,
+    limits_lists: bool,
+) -> Result<(), StoreError> {
+    separate::write(transaction, &mut rows, limits_lists).await?;
     let mut deleted = Vec::new();
     let mut updated = Vec::new();
     for row in rows {
@@ -116,9 +146,12 @@ pub(crate) async fn delete(
     seq: i64,
 ) -> Result<(), StoreError> {
     let condition = "slot = ? AND conversation = ? AND seq <= ?";
-    transaction
+    let deleted = transaction
         .delete_where(&ANNOTATION, condition, params![slot, conversation, seq])
         .await?;
+    if deleted > 0 {
+        separate::delete_through(transaction, (slot, *conversation), seq).await?;
+    }
     Ok(())
 }
 
@@ -146,7 +179,14 @@ pub(crate) async fn scrub(
             let Some(mut row) = damage.pass(decode_row(&transaction.database, row))? else {
                 continue;
             };
-            if erased.contains(&row.seq) {
+            let is_erased = erased.contains(&row.seq);
+            let whose = if is_erased {
+                Whose::All
+            } else {
+                Whose::Accounts([deletion.account.clone()].into())
+            };
+            separate::load(transaction, &mut row, whose, damage).await?;
+            if is_erased {
                 orphans.extend(std::mem::take(&mut row.annotations).places());
                 changed.push(row);
             } else if let Some(left) = row.annotations.without_account(&deletion.account, deletion.sent) {

@@ -27,6 +27,7 @@ use crate::sql::schema::{REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::job::KeyCursor;
+use crate::tables::annotation::separate::{self, Whose};
 use crate::tables::{annotation, replica};
 
 /// The most encrypted bytes that one step scans. A single larger entry gets a step of its own.
@@ -240,7 +241,8 @@ pub(crate) async fn accounts_in(
             .await?;
         for row in piece.rows {
             behind = row.seq.unsigned_abs();
-            if let Some(row) = damage.pass(annotation::decode_row(database, row))? {
+            if let Some(mut row) = damage.pass(annotation::decode_row(database, row))? {
+                separate::load(transaction, &mut row, Whose::All, &mut damage).await?;
                 accounts.extend(row.annotations.reactions.into_keys());
             }
         }

@@ -58,6 +58,7 @@ mod packing;
 mod plans;
 mod poolers;
 mod push;
+mod reactions;
 mod read;
 mod released;
 mod relocated;

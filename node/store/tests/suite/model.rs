@@ -212,6 +212,7 @@ impl Model {
         let annotations = self.annotations.entry(batch.conversation).or_default();
         let found = Found {
             annotations,
+            counts_reactions: false,
             known: entries,
             targets: entries,
             members: &members,

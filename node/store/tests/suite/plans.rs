@@ -155,6 +155,12 @@ async fn fill_retention_floors(fresh: &Fresh) {
              SELECT slot + 1, conversation, seq, 0, sealed, 1 FROM tim_message WHERE seq <= 20",
         )
         .await;
+    fresh
+        .sql(
+            "INSERT INTO tim_reaction \
+             SELECT slot + 1, conversation, seq, message, sealed, 1 FROM tim_message WHERE seq <= 20",
+        )
+        .await;
     // These claim that each room's first entry is indexed, so that an erasure searches the index.
     fresh
         .sql("INSERT INTO tim_segment_progress SELECT slot, conversation, 1, 1 FROM tim_conversation")
@@ -363,7 +369,7 @@ async fn analyze(fresh: &Fresh) {
     match fresh.engine {
         Engine::Sqlite | Engine::Postgres => raw.run("ANALYZE").await,
         Engine::MariaDb => {
-            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed, tim_directory, tim_segment_account, tim_segment_progress, tim_message_block, tim_search_filter")
+            raw.run("ANALYZE TABLE tim_account, tim_report, tim_token, tim_account_conversation, tim_conversation, tim_member, tim_message, tim_room, tim_room_member, tim_outbox, tim_account_block, tim_event, tim_replica, tim_owed, tim_annotation, tim_member_state, tim_account_keys, tim_grant, tim_key_epoch, tim_signed_event, tim_logged_record, tim_mailbox, tim_mailbox_entry, tim_remote_usage, tim_attachment, tim_peer, tim_trimmed, tim_directory, tim_segment_account, tim_segment_progress, tim_message_block, tim_search_filter, tim_reaction")
                 .await;
         }
     }

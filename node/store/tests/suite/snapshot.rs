@@ -19,6 +19,7 @@ use tim_store::{
 
 use crate::annotations::edit;
 use crate::member_state;
+use crate::reactions::{self, FIRST};
 use crate::room::Room;
 use crate::support::{
     EPOCH, Engine, Fresh, KEY, NOW_NS, Pair, account, append_one, database_name, on_every_engine, submission,
@@ -477,6 +478,30 @@ async fn edit_after_the_copied_head_is_left_to_replication() {
         .remove(0);
     let edits = copy.unwrap().unwrap().annotations.edits;
     assert_eq!(Vec::from_iter(edits.into_values()), [Seq(1_203)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn counts_of_reactions_are_copied_with_their_rows_up_to_the_head() {
+    let source = Site::new(Engine::Sqlite, 1).await;
+    let target = Site::new(Engine::Sqlite, 2).await;
+    reactions::count_reactions(&source.store);
+    reactions::count_reactions(&target.store);
+    let mut room = reactions::crowded(&source.database).await;
+    let copied = reactions::reactions(&room, 0..20, FIRST, "+");
+    room.run(&source.database, copied).await;
+    // These make the room too large for one page, and the copy reads its head before its log.
+    let founder = account("f");
+    let message = |_| room.submission(&founder, &founder, RoomOperation::Message, Bytes::new());
+    let messages = (0..1_100).map(message).collect();
+    room.run(&source.database, messages).await;
+    let mut join = Join::resume(&source, &target).await;
+    join.until_rows_in("tim_room").await;
+    let later = reactions::reactions(&room, 19..30, FIRST, "!");
+    room.run(&source.database, later).await;
+    join.finish().await;
+    let copy = reactions::first_row(&target.database, &room).await;
+    assert_eq!(copy.unlisted.by_text(), [("+", 11)]);
+    assert_eq!(target.fresh.sql("SELECT COUNT(*) FROM tim_reaction").await, "11");
 }
 
 async fn interrupted_copy_discards_its_partial_conversation(engine: Engine) {

@@ -178,7 +178,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 51] = [
+const TABLES: [&str; 52] = [
     "binding",
     "bootstrap",
     "fence",
@@ -230,6 +230,7 @@ const TABLES: [&str; 51] = [
     "storage_budget",
     "file_usage",
     "search_filter",
+    "reaction",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

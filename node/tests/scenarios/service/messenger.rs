@@ -239,6 +239,79 @@ async fn mute_and_close_stop_transient_and_private_messages() {
 }
 
 #[tim_macros::scenario]
+async fn many_reactions_are_counted_on_request_and_listed_in_pages() {
+    let (service, _node) = start().await;
+    let alice = user(&service, "alice").await;
+    let room = create_room(&service, &alice).await;
+    let chat = Chat::Room(room.clone());
+    let mut members = Vec::new();
+    for number in 0..40 {
+        let member = user(&service, &format!("member{number}")).await;
+        let join = membership(&room, RoomOperation::Join, None);
+        service.send_path.submit(&member, join).await.unwrap();
+        members.push(member);
+    }
+    let mid = post(&service, (&alice, &chat), (NORMAL, None), "news")
+        .await
+        .unwrap();
+    let react = async |member: &Principal, text: &str| {
+        post(&service, (member, &chat), (REACTION, Some(mid)), text)
+            .await
+            .unwrap();
+    };
+    for member in &members {
+        react(member, "+").await;
+    }
+    react(&members[20], "!").await;
+    // An author can remove a counted reaction even after leaving.
+    let leave = membership(&room, RoomOperation::Leave, None);
+    service.send_path.submit(&members[21], leave).await.unwrap();
+    react(&members[21], "").await;
+
+    let viewer = &members[30];
+    let request = |op: &str| TimRequest {
+        op: op.to_owned(),
+        room: Some(room.to_string()),
+        ..TimRequest::default()
+    };
+    let message = async |count_reactions| {
+        let request = TimRequest {
+            count_reactions,
+            ..request(op::HISTORY)
+        };
+        let page = service.extension(viewer, request, usize::MAX).await.unwrap();
+        page.messages.unwrap().remove(0)
+    };
+    let whole = message(None).await;
+    assert_eq!((whole.reactions.unwrap().len(), whole.more_reactions), (40, None));
+    let counted = message(Some(true)).await;
+    let listed = Vec::from_iter(counted.reactions.unwrap().into_iter().map(|one| one.account));
+    let expected = members[..8].iter().chain([viewer]);
+    assert_eq!(
+        listed,
+        Vec::from_iter(expected.map(|member| member.account.to_string()))
+    );
+    let counts = counted.more_reactions.unwrap();
+    let counts = Vec::from_iter(counts.iter().map(|one| (one.text.as_str(), one.count)));
+    assert_eq!(counts, [("+", 29), ("!", 1)]);
+
+    let mut next = TimRequest {
+        mid: Some(mid.0.cast_signed()),
+        limit: Some(25),
+        ..request(op::REACTIONS)
+    };
+    let mut found = 0;
+    for more in [true, false] {
+        let page = service.extension(viewer, next.clone(), usize::MAX).await.unwrap();
+        assert_eq!(page.more, Some(more));
+        found += page.reactions.unwrap().len();
+        next.token = page.token;
+    }
+    assert_eq!(found, 39);
+    assert!(service.extension(&members[21], next, usize::MAX).await.is_err());
+}
+
+#[tim_macros::scenario]
 async fn undelivered_list_and_confirmation_skip_edits_and_reactions() {
     let (service, _node) = start().await;
     let alice = user(&service, "alice").await;

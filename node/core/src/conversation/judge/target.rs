@@ -3,8 +3,8 @@
 use super::{Allowed, Decider};
 use crate::conversation::room::Step;
 use crate::conversation::{
-    Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_REACTIONS, Operation,
-    Refusal, RoomOperation, Submission,
+    Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_LISTED_REACTIONS,
+    MAX_REACTIONS, Operation, Refusal, RoomOperation, Submission,
 };
 use crate::id::{AccountId, Mid, Seq};
 
@@ -52,7 +52,7 @@ impl Decider<'_> {
             Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
                 require(self.is_visible(sender, seq), Refusal::NoSuchMessage)?;
                 let is_full = self.annotations_of(seq).is_some_and(|known| {
-                    known.reactions.len() >= MAX_REACTIONS && !known.reactions.contains_key(sender)
+                    known.reaction_count() >= self.reactions_max() && !known.reactions.contains_key(sender)
                 });
                 require(!is_full, Refusal::TooManyAnnotations)?;
             }
@@ -82,6 +82,14 @@ impl Decider<'_> {
             _ => require(is_own, Refusal::NotTheirs)?,
         }
         Ok(Some(Target { event, seq }))
+    }
+
+    fn reactions_max(&self) -> usize {
+        if self.counts_reactions && self.state.key_epoch == 0 {
+            MAX_REACTIONS
+        } else {
+            MAX_LISTED_REACTIONS
+        }
     }
 
     /// Allows a reaction that [removes](crate::id::MessageKey::removing) its sender's present one. It needs

@@ -89,6 +89,7 @@ impl Site {
         let annotations: Vec<_> = self.annotations.clone().into_iter().collect();
         let found = Found {
             annotations: &annotations,
+            counts_reactions: false,
             known: &known,
             targets: &targets,
             members: &self.members,

@@ -199,6 +199,7 @@ pub(in crate::access) fn of_request(
         disclosed_text: _,
         seen_text: _,
         short_token: _,
+        count_reactions: _,
     } = request;
     let mut named = Vec::new();
     for text in [room, to_room].into_iter().flatten() {

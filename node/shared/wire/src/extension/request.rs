@@ -26,9 +26,9 @@ wire_struct! {
         optional 5 "mid" mid: i64,
         /// The maximum number of items in the page.
         optional 6 "limit" limit: i32,
-        /// `conversations`, `invitations`, `receipts`, `mentions` and searches: the token from the previous
-        /// response. `putKeys`: the token from `keys`. `keys`: one of its `displaced`. `joinByLink`,
-        /// `previewLink`: that from `createLink`.
+        /// `conversations`, `invitations`, `receipts`, `reactions`, `mentions` and searches: the token from
+        /// the previous response. `putKeys`: the token from `keys`. `keys`: one of its `displaced`.
+        /// `joinByLink`, `previewLink`: that from `createLink`.
         optional 7 "token" token: String,
         /// `preferences`: whether the conversation is listed first. `pinMessage`: whether the message is
         /// pinned.
@@ -141,6 +141,8 @@ wire_struct! {
         optional 73 "checkpoint" checkpoint: String,
         /// `putKeys`: those of `displaced` whose vaults the new one includes.
         optional 74 "merged" merged: Vec<String>,
+        /// `history`: whether a message with many reactions may list only a few, and have `moreReactions`.
+        optional 90 "countReactions" count_reactions: bool,
     }
 }
 
@@ -319,6 +321,8 @@ pub mod op {
         /// Limits this session's `typing` and `read` events of other accounts to direct conversations and
         /// the `room`, if there is one.
         WATCH = "watch";
+        /// Returns a page of the `reactions` to the message `mid`.
+        REACTIONS = "reactions";
     }
 }
 

@@ -101,6 +101,8 @@ wire_struct! {
         optional 70 "outbox" outbox: TimOutbox,
         /// `keys`: the tokens of up to 4 records and vaults that have lost to a concurrent write.
         optional 71 "displaced" displaced: Vec<String>,
+        /// `reactions`: the page.
+        optional 90 "reactions" reactions: Vec<TimReaction>,
     }
 }
 
@@ -209,6 +211,19 @@ wire_struct! {
         optional 4 "peer" peer: String,
         /// `search`, `mentions`: the message's room.
         optional 5 "room" room: String,
+        /// `history` with `countReactions`: the reactions that `reactions` leaves out, most frequent first.
+        optional 6 "moreReactions" more_reactions: Vec<TimReactionCount>,
+    }
+}
+
+wire_struct! {
+    /// The number of accounts that have the same reaction to a message.
+    #[derive(Debug)]
+    pub struct TimReactionCount {
+        /// The reaction. An empty text stands for all that have no count of their own.
+        required 1 "text" text: String,
+        /// The number of accounts.
+        required 2 "count" count: i32,
     }
 }
 

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sea_orm::{DbErr, QueryResult};
-use tim_core::conversation::ConversationState;
 use tim_core::conversation::import::{Change, Found, Obstacle};
+use tim_core::conversation::{ConversationState, UnlistedReaction};
 use tim_core::id::{AccountId, MessageKey, Seq, Version};
 
 use super::compare::{compare_messages, sent_here_ns};
 use super::{ImportOptions, Prepared};
 use crate::sql::admit::BY_CONVERSATION;
 use crate::sql::column::Sealed;
+use crate::sql::damage::Damage;
 use crate::sql::dsn::Engine;
 use crate::sql::entity::{self, CONVERSATION, MESSAGE, TRIMMED};
 use crate::sql::error::StoreError;
@@ -22,6 +23,7 @@ use crate::sql::read;
 use crate::sql::schema::{ENCRYPTED, LANE, REPLICATED};
 use crate::sql::statement::{KeyColumn, KeyRows, join, key_rows};
 use crate::sql::transaction::Transaction;
+use crate::tables::annotation::separate::{self, Whose};
 use crate::tables::{annotation, member_state, message, room};
 
 const STATE_COLUMNS: Projection<5> = Projection([
@@ -45,6 +47,8 @@ pub(super) struct Versions {
     /// The versions of the stored member states.
     pub(super) readers: BTreeMap<AccountId, i64>,
     pub(super) annotations: BTreeMap<Seq, i64>,
+    /// The reactions among the annotations that have rows of their own.
+    pub(super) separate: BTreeMap<Seq, Vec<UnlistedReaction>>,
 }
 
 type Loaded = (Found, Versions);
@@ -164,9 +168,13 @@ async fn load_imported_annotations(
         .await?
         .into_values()
     {
-        let row = annotation::decode_row(&transaction.database, row)?;
+        let mut row = annotation::decode_row(&transaction.database, row)?;
+        let mut damage = Damage::default();
+        separate::load(transaction, &mut row, Whose::All, &mut damage).await?;
+        damage.report(&transaction.database, (row.slot, row.conversation));
         let (found, versions) = &mut loaded[places[&row.conversation]];
         versions.annotations.insert(row.seq, row.version);
+        versions.separate.insert(row.seq, row.separate);
         found.annotations.insert(row.seq, row.annotations);
     }
     Ok(())

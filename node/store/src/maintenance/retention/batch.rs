@@ -11,7 +11,9 @@ use super::sql::{Bound, Header, delete_exactly, headers, listed_headers, ranges,
 use crate::operations::signed_content;
 use crate::sql::admit::BY_CONVERSATION;
 use crate::sql::column::{KeyedId, RowSlot};
-use crate::sql::entity::{self, ANNOTATION, EVENT, MEMBER, MESSAGE, SEARCH_FILTER, SEGMENT_ACCOUNT};
+use crate::sql::entity::{
+    self, ANNOTATION, EVENT, MEMBER, MESSAGE, REACTION, SEARCH_FILTER, SEGMENT_ACCOUNT,
+};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::log::{self, BLOCK_ENTRIES, Piece};
@@ -20,6 +22,7 @@ use crate::sql::queries::Query;
 use crate::sql::schema::{LANE, Table};
 use crate::sql::statement::{Cell, KeyRows, join, key_rows};
 use crate::sql::transaction::Transaction;
+use crate::tables::annotation::separate;
 use crate::tables::segment::SEGMENT;
 use crate::tables::{owed, replica};
 
@@ -162,24 +165,34 @@ async fn raise_floors(transaction: &mut Transaction, floors: Vec<Bound>) -> Resu
     };
     let rows = floors.iter().map(row).collect();
     transaction.upsert(rows).await?;
-    delete_up_to(transaction, &ANNOTATION, "seq", floors.clone()).await?;
-    delete_up_to(transaction, &SEARCH_FILTER, "first_seq", floors).await
+    let annotated = delete_up_to(transaction, &ANNOTATION, "seq", floors.clone()).await?;
+    if !annotated.is_empty() {
+        trim_reactions(transaction, &annotated).await?;
+    }
+    delete_up_to(transaction, &SEARCH_FILTER, "first_seq", floors)
+        .await
+        .map(drop)
 }
 
-/// Deletes each conversation's rows up to a position, which is the last `column` of the table's key.
+/// Deletes each conversation's rows up to a position, which is the last `column` of the table's key. Returns
+/// the floors of the conversations that had any.
 async fn delete_up_to(
     transaction: &Transaction,
     table: &'static Table,
     column: &str,
     mut floors: Vec<Bound>,
-) -> Result<(), StoreError> {
+) -> Result<Vec<Bound>, StoreError> {
     let range = format!("{column} <= ? ORDER BY {column}");
+    let mut affected = BTreeMap::new();
     while !floors.is_empty() {
         let found: Vec<Vec<i64>> = ranges(transaction, table, column, &range, &floors).await?;
         let mut keys = Vec::new();
         let (_, limit) = shape(floors.len());
         for (floor, positions) in std::mem::take(&mut floors).into_iter().zip(found) {
-            let ((slot, conversation), _) = floor;
+            let ((slot, conversation), up_to) = floor;
+            if !positions.is_empty() {
+                affected.insert((slot, conversation), up_to);
+            }
             floors.extend((positions.len() == limit).then_some(floor));
             for seq in positions {
                 keys.push(vec![
@@ -190,6 +203,18 @@ async fn delete_up_to(
             }
         }
         delete_exactly(transaction, table, keys).await?;
+    }
+    Ok(Vec::from_iter(affected))
+}
+
+/// Deletes the reactions that have rows of their own. One query finds the few conversations that have any.
+#[tim_macros::boxed]
+async fn trim_reactions(transaction: &Transaction, floors: &[Bound]) -> Result<(), StoreError> {
+    let found: Vec<Vec<i64>> = ranges(transaction, &REACTION, "seq", "seq <= ? ORDER BY seq", floors).await?;
+    for ((key, up_to), positions) in floors.iter().zip(found) {
+        if !positions.is_empty() {
+            separate::delete_through(transaction, *key, up_to.cast_signed()).await?;
+        }
     }
     Ok(())
 }

@@ -1,18 +1,21 @@
 //! Repeats the withdrawals and erasures of one commit in a conversation. It adds no entry, because clients
 //! fetch their history again after a rewind.
 
-use tim_core::conversation::{Annotations, ConversationState, EntryKind, RoomMember};
+use tim_core::conversation::{ConversationState, EntryKind, RoomMember};
 use tim_core::id::{AccountId, ConversationId, MessageKey, Seq};
 use tim_core::withdrawal::ConversationWithdrawal;
 
 use super::replicated;
 use crate::operations::erase::replace_room;
 use crate::sql::admit::ConversationKey;
+use crate::sql::column::Sealed;
+use crate::sql::damage::Damage;
 use crate::sql::error::StoreError;
 use crate::sql::log::{self, Replacement};
 use crate::sql::schema::ROOM_RELATIONS;
 use crate::sql::statement::KeyRows;
 use crate::sql::transaction::Transaction;
+use crate::tables::annotation::separate::{self, Whose};
 use crate::tables::annotation::{self, AnnotationRow};
 use crate::tables::{conversation, room};
 
@@ -108,16 +111,10 @@ async fn erase_entry(
             content,
             version,
         )?);
-        if let Some((sealed, version)) = annotations {
-            pending.extend(annotation::decrypt(&transaction.database, &key.1, next, sealed)?.places());
-            let emptied = AnnotationRow {
-                slot: key.0,
-                conversation: key.1,
-                seq: next,
-                annotations: Annotations::default(),
-                version,
-            };
-            annotation::write(transaction, vec![emptied]).await?;
+        if let Some(annotations) = annotations {
+            let mut row = annotation_row(transaction, key, next, annotations, Whose::All).await?;
+            pending.extend(std::mem::take(&mut row.annotations).places());
+            annotation::write(transaction, vec![row]).await?;
         }
     }
     if tombstones.is_empty() {
@@ -126,6 +123,28 @@ async fn erase_entry(
     log::replace(transaction, tombstones).await?;
     let filters = Vec::from_iter(log::filter::key_of(key, seq, state.head));
     log::filter::outdate(transaction, filters).await.map(|()| true)
+}
+
+/// Decodes the annotations of the message at `seq` from their value and version, and loads reactions.
+async fn annotation_row(
+    transaction: &Transaction,
+    key: ConversationKey,
+    seq: Seq,
+    (sealed, version): (Sealed, i64),
+    whose: Whose,
+) -> Result<AnnotationRow, StoreError> {
+    let mut row = AnnotationRow {
+        slot: key.0,
+        conversation: key.1,
+        seq,
+        annotations: annotation::decrypt(&transaction.database, &key.1, seq, sealed)?,
+        separate: Vec::new(),
+        version,
+    };
+    let mut damage = Damage::default();
+    separate::load(transaction, &mut row, whose, &mut damage).await?;
+    damage.report(&transaction.database, key);
+    Ok(row)
 }
 
 /// Erases an account's reaction to a message. Returns whether it had one.
@@ -143,28 +162,22 @@ async fn erase_reaction(
         .await?
         .pop()
         .flatten();
-    let Some((sized, _, Some((sealed, version)))) = found else {
+    let Some((sized, _, Some(annotations))) = found else {
         return Ok(false);
     };
     let Some(stored) = transaction.stored_entry(id, sized).await? else {
         return Ok(false);
     };
     let (_, entry) = transaction.database.known_entry(&key.1, stored)?;
-    let mut annotations = annotation::decrypt(&transaction.database, &key.1, seq, sealed)?;
-    let reaction = annotations.reactions.remove(account);
+    let own = Whose::Accounts([account.clone()].into());
+    let mut row = annotation_row(transaction, key, seq, annotations, own).await?;
+    let reaction = row.annotations.reactions.remove(account);
     let Some(reaction) = reaction.filter(|reaction| entry.key == message && !reaction.body.is_empty()) else {
         return Ok(false);
     };
     if let Some(place) = reaction.place() {
         erase_entry(transaction, id, state, place, None).await?;
     }
-    let row = AnnotationRow {
-        slot: key.0,
-        conversation: key.1,
-        seq,
-        annotations,
-        version,
-    };
     annotation::write(transaction, vec![row]).await.map(|()| true)
 }
 

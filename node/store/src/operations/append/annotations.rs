@@ -99,6 +99,7 @@ impl AnnotationWrites {
                 conversation: one.conversation,
                 seq,
                 annotations: annotations.unwrap_or_default(),
+                separate: target.map_or_else(Vec::new, |target| target.separate.clone()),
                 version: stored.map_or(0, |(_, version)| *version),
             });
         }
@@ -120,6 +121,8 @@ impl AnnotationWrites {
                 tombstone: target.tombstone.clone(),
                 small: None,
                 annotations: None,
+                has_damaged_annotations: false,
+                separate: Vec::new(),
             };
             self.large_edits.push(LargeEdit {
                 index,
@@ -168,7 +171,7 @@ pub(super) async fn write_annotated(
     }
     filter::outdate(transaction, writes.filters).await?;
     transaction.insert_absent(writes.segments).await?;
-    annotation::write(transaction, writes.rows).await
+    annotation::write_growing(transaction, writes.rows).await
 }
 
 /// Writes the row at once, so that only one large message is in memory.

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use sea_orm::{DbErr, QueryResult};
 use tim_core::conversation::{
     Annotations, ConversationState, Entry, KnownEntry, KnownEvent, MemberCursor, Operation, RoomMember,
-    concerned,
+    UnlistedReaction, concerned,
 };
 use tim_core::id::{AccountId, ContentHash, DeviceClass, Mid, Seq, Version};
 use tim_federation::presented_accounts;
@@ -67,6 +67,9 @@ pub(super) struct Target {
     pub(super) small: Option<Entry>,
     /// Its stored annotations, with the version of their row.
     pub(super) annotations: Option<(Annotations, i64)>,
+    pub(super) has_damaged_annotations: bool,
+    /// See [`annotation::AnnotationRow::separate`].
+    pub(super) separate: Vec<UnlistedReaction>,
 }
 
 impl Target {
@@ -485,10 +488,13 @@ fn decode_target(
         return Ok(None);
     };
     known.body = None;
+    let mut has_damaged_annotations = false;
     let annotations = match annotations {
         Some((sealed, version)) => {
             let opened = annotation::decrypt(&transaction.database, conversation, known.seq, sealed);
-            Some((damage.pass(opened)?.unwrap_or_default(), version))
+            let opened = damage.pass(opened)?;
+            has_damaged_annotations = opened.is_none();
+            Some((opened.unwrap_or_default(), version))
         }
         None => None,
     };
@@ -498,6 +504,8 @@ fn decode_target(
         tombstone: entry.erased(),
         small: (entry.body.len() <= SMALL_BYTES).then_some(entry),
         annotations,
+        has_damaged_annotations,
+        separate: Vec::new(),
     }))
 }
 

@@ -2,22 +2,28 @@
 //!
 //! Both are read on one connection, so a request that waits for the database holds no message.
 
-use tim_core::conversation::{Entry, EntryKind};
+use tim_core::conversation::{Annotations, Entry, EntryKind, ReactionCounts};
 use tim_core::id::{ConversationId, Epoch, Mid, Seq};
 use tim_core::inbox::Visibility;
 
 use super::events::place_of_mid;
 use super::{HistoryQuery, LEAST_MESSAGES, visible_page_in};
+use crate::sql::damage::Damage;
 use crate::sql::entry::SizedEntry;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::tables::annotation::separate::{self, Whose};
 use crate::tables::annotation::{self, Annotated, Prefetched};
 
 /// A page ends once its edits and reactions exceed this size.
 const ANNOTATION_BYTES_MAX: usize = 1 << 20;
+
+/// The assumed size of a reaction whose row is not read yet.
+const REACTION_BYTES: usize = 128;
+const ENCRYPTED_REACTION_BYTES: usize = 1_280;
 
 /// Edits, reactions and notices take positions too. Annotations are prefetched for this many positions per
 /// message of a page.
@@ -29,6 +35,8 @@ pub struct PageShape {
     /// This many messages are returned whatever their size.
     pub least: usize,
     pub with_reactions: bool,
+    /// Whether the reader accepts counts for a message with many reactions. Otherwise all are listed.
+    pub accepts_counts: bool,
     /// The page ends at this [`super::HistoryReader::head`], which saves reading it again.
     pub head: Option<Seq>,
 }
@@ -38,6 +46,7 @@ impl PageShape {
     pub const MESSENGER: Self = Self {
         least: 1,
         with_reactions: true,
+        accepts_counts: false,
         head: None,
     };
 
@@ -47,6 +56,7 @@ impl PageShape {
         Self {
             least: LEAST_MESSAGES,
             with_reactions,
+            accepts_counts: false,
             head: None,
         }
     }
@@ -54,6 +64,17 @@ impl PageShape {
     #[must_use]
     pub const fn up_to(self, head: Option<Seq>) -> Self {
         Self { head, ..self }
+    }
+
+    /// Returns the assumed size of the reactions that have to be read from rows of their own.
+    fn missing_bytes(self, annotations: &Annotations) -> usize {
+        if self.accepts_counts && annotations.is_shown_as_counts() {
+            0
+        } else if annotations.unlisted.has_encrypted() {
+            annotations.unlisted.total() * ENCRYPTED_REACTION_BYTES
+        } else {
+            annotations.unlisted.total() * REACTION_BYTES
+        }
     }
 }
 
@@ -154,7 +175,7 @@ pub async fn existing_messages(
 }
 
 /// Returns the visible messages among `mids`, in order.
-async fn select_messages(
+pub(super) async fn select_messages(
     transaction: &Transaction,
     conversation: &ConversationId,
     visibility: &Visibility,
@@ -223,6 +244,7 @@ async fn annotate(
     let keys = Vec::from_iter(entries.iter().map(|entry| ((conversation, entry.seq), epoch)));
     let mut found = Vec::<Annotated>::new();
     let mut bytes = 0;
+    let mut unread_bytes = 0;
     while found.len() < keys.len() && bytes < ANNOTATION_BYTES_MAX {
         let done = found.len();
         let next = annotation::read_in(
@@ -236,16 +258,54 @@ async fn annotate(
         for mut annotated in next.into_iter().map_while(|one| one.ok().flatten()) {
             if !shape.with_reactions {
                 annotated.annotations.reactions.clear();
+                annotated.annotations.unlisted = ReactionCounts::default();
             }
-            bytes += annotated.bytes();
+            let missing_bytes = shape.missing_bytes(&annotated.annotations);
+            bytes += annotated.bytes() + missing_bytes;
+            unread_bytes += missing_bytes;
             found.push(annotated);
+            // The read above has limited only what it has read itself.
+            if unread_bytes >= ANNOTATION_BYTES_MAX && found.len() >= shape.least {
+                break;
+            }
         }
         if found.len() == done {
             break;
         }
     }
-    Ok(AnnotatedPage {
+    let mut page = AnnotatedPage {
         is_cut: is_cut || found.len() < entries.len(),
         messages: entries.into_iter().zip(found).collect(),
-    })
+    };
+    if unread_bytes > 0 {
+        transaction.reserve(unread_bytes).await?;
+        list_reactions(transaction, &conversation, &mut page.messages, shape).await?;
+    }
+    Ok(page)
+}
+
+/// Completes the lists of reactions that the reader needs, with one query.
+#[tim_macros::boxed]
+async fn list_reactions(
+    transaction: &Transaction,
+    conversation: &ConversationId,
+    messages: &mut [(Entry, Annotated)],
+    shape: PageShape,
+) -> Result<(), StoreError> {
+    let key = transaction.database.key_of(conversation);
+    let mut incomplete = Vec::new();
+    let mut wanted = Vec::new();
+    for (entry, annotated) in messages {
+        if shape.missing_bytes(&annotated.annotations) > 0 {
+            wanted.push(((key, entry.seq), Whose::All));
+            incomplete.push(&mut annotated.annotations);
+        }
+    }
+    let fetched = separate::fetch(transaction, &wanted).await?;
+    let mut damage = Damage::default();
+    for (annotations, fetched) in incomplete.into_iter().zip(fetched) {
+        fetched.list_in(&transaction.database, annotations, &mut damage)?;
+    }
+    damage.report(&transaction.database, key);
+    Ok(())
 }

@@ -19,8 +19,8 @@ use tim_core::placement::SLOT_COUNT;
 
 use crate::sql::entity::{
     ACCOUNT, ACCOUNT_BLOCK, ACCOUNT_CONVERSATION, ACCOUNT_DELETION, ACCOUNT_KEYS, ANNOTATION, CONVERSATION,
-    EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, MESSAGE_BLOCK, REPLICA, ROOM, ROOM_MEMBER,
-    TRIMMED,
+    EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, MESSAGE_BLOCK, REACTION, REPLICA, ROOM,
+    ROOM_MEMBER, TRIMMED,
 };
 use crate::sql::keys::RowKey;
 use crate::sql::schema::{Kind, Table};
@@ -34,7 +34,7 @@ pub use read::read;
 pub use write::{discard_partial_copy, merge_lists, write};
 
 /// The tables whose key begins with a conversation. The largest come first, because they shorten the page.
-static CONVERSATION_TABLES: [&Table; 13] = [
+static CONVERSATION_TABLES: [&Table; 14] = [
     &MESSAGE_BLOCK,
     &MESSAGE,
     &EVENT,
@@ -43,6 +43,7 @@ static CONVERSATION_TABLES: [&Table; 13] = [
     &MEMBER,
     &MEMBER_STATE,
     &ANNOTATION,
+    &REACTION,
     &REPLICA,
     &ROOM,
     &KEY_EPOCH,

@@ -75,8 +75,8 @@ impl Message {
     }
 }
 
-/// Returns the annotations of messages, in order. Once `max_bytes` are exceeded, the remaining results are
-/// `None`; the first two never are.
+/// Returns the annotations of messages, in order, with only the reactions that their rows list. Once
+/// `max_bytes` are exceeded, the remaining results are `None`; the first two never are.
 pub async fn read(
     database: &Database,
     messages: &[((ConversationId, Seq), Epoch)],

@@ -3,7 +3,8 @@
 use crate::support::{EPOCH, NOW_NS, Pair, stored, submission};
 use tim_core::conversation::{MemberStateChange, Operation};
 use tim_core::id::{Mid, Seq};
-use tim_store::{Database, MemberStateId, annotation, append, load, member_state};
+use tim_core::inbox::Visibility;
+use tim_store::{Database, MemberStateId, annotation, append, history, load, member_state};
 
 /// These entries of each conversation are annotated.
 const ANNOTATED: std::ops::RangeInclusive<u64> = 21..=25;
@@ -52,6 +53,12 @@ pub(crate) async fn read(database: &Database, pair: &Pair) {
             .into_iter()
             .all(|found| found.unwrap().unwrap().edit.is_some())
     );
+    let all = Visibility::all();
+    let mid = Mid(*ANNOTATED.start());
+    let page = history::reaction_page(database, EPOCH, &pair.id, &all, mid, None, 10).await;
+    assert!(page.unwrap().is_some());
+    let own = history::unlisted_reactions(database, EPOCH, &pair.id, &pair.one, &[Seq(mid.0)]).await;
+    assert_eq!(own.unwrap(), [None]);
     mark_read(database, std::slice::from_ref(pair), Mid(4)).await;
     member_state::find_many(database, &ids(pair).map(|id| (id, EPOCH)))
         .await

@@ -69,6 +69,7 @@ impl Log {
             known: &known,
             targets: &targets,
             annotations: &annotations,
+            counts_reactions: false,
             members: &members,
             replication: context.data_center.map(|data_center| Replication {
                 data_center,

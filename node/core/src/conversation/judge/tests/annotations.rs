@@ -1,7 +1,7 @@
 //! Edits, reactions and deletion in a direct conversation.
 
 use super::*;
-use crate::conversation::{MAX_EDITS, MAX_REACTIONS, SentMessages};
+use crate::conversation::{MAX_EDITS, MAX_LISTED_REACTIONS, MAX_REACTIONS, SentMessages};
 
 const EDIT: Operation = Operation::Edit(Mid(1));
 const REACT: Operation = Operation::React(Mid(1));
@@ -12,6 +12,7 @@ struct Chat {
     known: Vec<KnownEntry>,
     /// The annotation changes of the last batch that had any.
     written: Vec<(Seq, Option<Annotations>)>,
+    counts_reactions: bool,
 }
 
 impl Chat {
@@ -20,6 +21,7 @@ impl Chat {
             state: friends(),
             known: Vec::new(),
             written: Vec::new(),
+            counts_reactions: false,
         };
         chat.commit(&[("a", Operation::Message)]);
         chat
@@ -36,6 +38,7 @@ impl Chat {
         let found = Found {
             targets: &self.known,
             annotations: &rows,
+            counts_reactions: self.counts_reactions,
             ..Found::default()
         };
         let Decision::Apply {
@@ -152,10 +155,18 @@ fn edits_and_reacting_accounts_are_limited() {
     assert_eq!(chat.row().edits.len(), MAX_EDITS);
     chat.commit(&[("a", REACT)]);
     let reaction = chat.row().reactions[&account("a")].clone();
-    let others = (1..MAX_REACTIONS).map(|number| (account(&format!("x{number}")), reaction.clone()));
+    let others = (1..MAX_LISTED_REACTIONS).map(|number| (account(&format!("x{number}")), reaction.clone()));
     chat.row().reactions.extend(others);
     assert_eq!(chat.refusal("b", REACT), Some(Refusal::TooManyAnnotations));
     assert_eq!(chat.refusal("a", REACT), None, "it replaces a reaction");
+
+    chat.counts_reactions = true;
+    for _ in MAX_LISTED_REACTIONS..MAX_REACTIONS {
+        chat.row().unlisted.add(Some("+".to_owned()));
+    }
+    assert_eq!(chat.refusal("b", REACT), Some(Refusal::TooManyAnnotations));
+    chat.row().reactions.remove(&account("x1"));
+    assert_eq!(chat.refusal("b", REACT), None);
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! The source's side of the copy.
 
 use sea_orm::Value;
+use tim_core::conversation::Reaction;
 use tim_core::id::{Epoch, Slot};
 
 use super::{CONVERSATION_TABLES, Page, Part, Position, Stage, Within, slot_cell, slot_of};
 use crate::sql::connection::Isolation;
 use crate::sql::entity::{
-    ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, MESSAGE_BLOCK, REPLICA,
-    ROOM, ROOM_MEMBER, TRIMMED,
+    self, ANNOTATION, CONVERSATION, EVENT, GRANT, KEY_EPOCH, MEMBER, MEMBER_STATE, MESSAGE, MESSAGE_BLOCK,
+    REACTION, REPLICA, ROOM, ROOM_MEMBER, TRIMMED,
 };
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -16,13 +17,13 @@ use crate::sql::keys::RowKey;
 use crate::sql::log;
 use crate::sql::model::Cells as _;
 use crate::sql::param::params;
-use crate::sql::rows::{Behind, Piece, SlotRange};
+use crate::sql::rows::{Behind, MAX_PIECE_ROWS, Piece, SlotRange};
 use crate::sql::schema::{LANE, Table};
 use crate::sql::statement::{Cell, Row};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::system::table_checks;
-use crate::tables::annotation;
+use crate::tables::annotation::{self, separate};
 
 type Tables = Vec<(&'static Table, Vec<Row>)>;
 
@@ -267,11 +268,18 @@ async fn read_log(
     let filter = ("AND seq > ? AND seq <= ?", params![after, end]);
     let piece = read_of(transaction, &ANNOTATION, key, filter, "seq").await?;
     end = cut(&piece).map_or(end, |last| number(&ANNOTATION, last, "seq"));
-    let annotations = piece
-        .rows
-        .iter()
-        .map(|row| without_edits_after(transaction, row, head));
-    tables.push((&ANNOTATION, annotations.collect::<Result<_, _>>()?));
+    let mut annotations = Vec::new();
+    let mut reactions = Vec::new();
+    for stored in &piece.rows {
+        // A message's counts and the rows that they count must come from one snapshot, and so in one page.
+        if reactions.len() >= MAX_PIECE_ROWS {
+            end = number(&ANNOTATION, stored, "seq") - 1;
+            break;
+        }
+        annotations.push(annotations_up_to(transaction, stored, head, &mut reactions).await?);
+    }
+    tables.push((&ANNOTATION, annotations));
+    tables.push((&REACTION, reactions));
     let row = row.clone();
     if end < head {
         return Ok((
@@ -287,16 +295,39 @@ async fn read_log(
     Ok((tables, Then::Complete))
 }
 
-/// Edits after the copied head arrive later as events, and get a different `seq` at the receiver.
-fn without_edits_after(transaction: &Transaction, row: &Row, head: i64) -> Result<Row, StoreError> {
+/// Returns a message's annotations as of the copied head, and adds the rows of its reactions to `reactions`.
+/// Later edits and reactions arrive as events, and get a different `seq` at the receiver.
+#[tim_macros::boxed]
+async fn annotations_up_to(
+    transaction: &Transaction,
+    row: &Row,
+    head: i64,
+    reactions: &mut Vec<Row>,
+) -> Result<Row, StoreError> {
     let database = &transaction.database;
     let mut row = annotation::decode_row(database, database.model(row.clone())?)?;
     row.annotations
         .edits
         .retain(|_, seq| seq.0 <= head.unsigned_abs());
-    // The copy will store a later reaction at another position.
-    let reactions = &mut row.annotations.reactions;
-    reactions.retain(|_, reaction| reaction.seq.is_none_or(|seq| seq.0 <= head.unsigned_abs()));
+    let is_copied = |reaction: &Reaction| reaction.seq.is_none_or(|seq| seq.0 <= head.unsigned_abs());
+    row.annotations
+        .reactions
+        .retain(|_, reaction| is_copied(reaction));
+    if !row.annotations.unlisted.is_empty() {
+        let message = ((row.slot, row.conversation), row.seq);
+        let clauses = "slot = ? AND conversation = ? AND seq = ?";
+        let values = params![row.slot, row.conversation, row.seq];
+        for stored in transaction
+            .find_where::<entity::Reaction>(clauses, values)
+            .await?
+        {
+            match separate::decode(database, message, &stored.pseudonym.0, stored.sealed.clone())? {
+                Some(unlisted) if is_copied(&unlisted.reaction) => reactions.push(stored.into_cells()),
+                Some(unlisted) => row.annotations.unlisted.remove(&unlisted.counted_as),
+                None => {}
+            }
+        }
+    }
     Ok(annotation::encode_row(database, &row)?.into_cells())
 }
 
