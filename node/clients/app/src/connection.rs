@@ -81,6 +81,7 @@ enum Job {
     Reload,
     MarkRead,
     Pins,
+    Recount,
 }
 
 fn backoff(failures: u32) -> Duration {
@@ -350,6 +351,7 @@ impl Link {
             Job::Reload => self.reload(id).await,
             Job::MarkRead => self.mark_read(id).await,
             Job::Pins => self.load_pins(id).await,
+            Job::Recount => self.recount(id).await,
         }
     }
 }
@@ -371,6 +373,11 @@ fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
         let live = state.live.get(id);
         if live.is_some_and(|live| live.are_pins_stale && live.pins.is_some()) {
             jobs.push((id.clone(), Job::Pins));
+        }
+        let local = state.local.get(id);
+        let has_outdated_counts = local.is_some_and(|local| !local.timeline.outdated_counts.is_empty());
+        if has_outdated_counts && live.spans().next().is_some() {
+            jobs.push((id.clone(), Job::Recount));
         }
         if state.shown_gap(id)?.is_some() {
             jobs.push((id.clone(), Job::Verify));

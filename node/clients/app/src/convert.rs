@@ -5,11 +5,14 @@ use std::collections::{BTreeMap, HashMap};
 use tim_client::encryption::Protection as ClientProtection;
 use tim_client::messenger::{Chat, HistoryPage, Update};
 use tim_client::wire::TimMessage;
-use tim_client::wire::extension::{TimConversation, TimHistoryItem, contact, message as keys};
+use tim_client::wire::extension::{TimConversation, TimHistoryItem, TimReaction, contact, message as keys};
 use tim_client::wire::structs::operation;
 
 use crate::timeline_state::{Input, Message, Page, reaction_of};
-use crate::{Attachment, Contact, Conversation, ConversationId, Error, Item, Protection, Reaction, Result};
+use crate::{
+    Attachment, Contact, Conversation, ConversationId, Error, Item, Protection, Reaction, ReactionCount,
+    Result,
+};
 
 const PREVIEW_BYTES_MAX: usize = 256;
 
@@ -109,19 +112,36 @@ pub(crate) fn input(delivery: &TimMessage, me: &str) -> Option<(Chat, Input)> {
         (_, Some(Update::Edited { content: Some(_), .. })) => Input::Edit(mid, message.item),
         (keys::GAP, _) => Input::Reset,
         (keys::EDIT, _) => Input::Stale(mid - 1),
-        (_, Some(Update::Reaction { .. })) => Input::Reaction(mid, reaction_of(&message.item)),
+        (_, Some(Update::Reaction { .. })) => Input::Reaction {
+            mid,
+            reaction: reaction_of(&message.item),
+            is_own: message.item.sender == me,
+        },
         _ => return None,
     };
     Some((chat, input))
 }
 
-pub(crate) fn history_item(entry: TimHistoryItem) -> Option<Message> {
-    let mut message = message(&entry.message)?;
-    let reactions = entry.reactions.into_iter().flatten().map(|reaction| Reaction {
+pub(crate) fn reaction(reaction: TimReaction) -> Reaction {
+    Reaction {
         account: reaction.account,
         text: reaction.text,
         timestamp: reaction.timestamp,
-    });
+    }
+}
+
+pub(crate) fn history_item(entry: TimHistoryItem) -> Option<Message> {
+    let mut message = message(&entry.message)?;
+    let reactions = entry.reactions.into_iter().flatten().map(reaction);
+    let counts = entry
+        .more_reactions
+        .into_iter()
+        .flatten()
+        .map(|counted| ReactionCount {
+            text: counted.text,
+            count: counted.count.try_into().unwrap_or(0),
+        });
+    message.item.more_reactions = counts.collect();
     message.item.edited_at = entry.edited_at;
     message.item.reactions = reactions.collect();
     message
@@ -146,6 +166,7 @@ pub(crate) fn preview(mut item: Item) -> Item {
         text.truncate(text.floor_char_boundary(PREVIEW_BYTES_MAX));
     }
     item.reactions.clear();
+    item.more_reactions.clear();
     item.data = None;
     item
 }

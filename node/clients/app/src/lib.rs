@@ -78,7 +78,7 @@ pub use options::{Options, TokenError, TokenProvider};
 pub use peek::{peek, peek_with};
 pub use records::{
     Attachment, Config, Contact, ConversationId, Device, EncryptionStatus, Identity, ItemState, OutgoingFile,
-    Protection, Reaction, Receipt, Repair, Status, Trust,
+    Protection, Reaction, ReactionCount, ReactionPage, Receipt, Repair, Status, Trust,
 };
 pub use timeline::{StreamWriter, Timeline};
 

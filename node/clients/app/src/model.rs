@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Attachment, CallRecord, Contact, ConversationId, ItemState, OutgoingFile, Protection, Reaction, Receipt,
-    Status, Thumbnail, UnseenMention,
+    Attachment, CallRecord, Contact, ConversationId, ItemState, OutgoingFile, Protection, Reaction,
+    ReactionCount, Receipt, Status, Thumbnail, UnseenMention,
 };
 
 /// A notification for the whole app.
@@ -175,7 +175,7 @@ pub struct Item {
     pub call: Option<CallRecord>,
     /// The time of the latest edit.
     pub edited_at: Option<i64>,
-    /// At most one per account.
+    /// At most one per account. Of many, it has only the first few and this account's.
     pub reactions: Vec<Reaction>,
     /// How it was protected.
     pub protection: Protection,
@@ -224,6 +224,10 @@ pub struct Item {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[cfg_attr(feature = "uniffi", uniffi(default = false))]
     pub is_burnable: bool,
+    /// The reactions that `reactions` leaves out, most frequent first. They follow changes within seconds.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = []))]
+    pub more_reactions: Vec<ReactionCount>,
 }
 
 /// The state of a timeline apart from its items.

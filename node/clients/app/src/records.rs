@@ -177,6 +177,26 @@ pub struct Reaction {
     pub timestamp: i64,
 }
 
+/// The number of accounts that have the same reaction to a message.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct ReactionCount {
+    /// The reaction. An empty text stands for all that have no count of their own.
+    pub text: String,
+    /// The number of accounts.
+    pub count: u32,
+}
+
+/// Some of the reactions to a message, in no particular order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "uniffi", derive(uniffi::Record))]
+pub struct ReactionPage {
+    /// It can be empty although another page follows.
+    pub reactions: Vec<Reaction>,
+    /// The token for the next page, if there is one.
+    pub token: Option<String>,
+}
+
 /// Another account's read position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[cfg_attr(feature = "uniffi", derive(uniffi::Record))]

@@ -174,7 +174,9 @@ impl Live {
             _ => {}
         }
         self.are_pins_stale |= match input {
-            Input::Edit(mid, _) | Input::Reaction(mid, _) => pins.iter().any(|item| item.mid == Some(*mid)),
+            Input::Edit(mid, _) | Input::Reaction { mid, .. } => {
+                pins.iter().any(|item| item.mid == Some(*mid))
+            }
             input => matches!(input, Input::Erase(_) | Input::Stale(_) | Input::Reset),
         };
     }

@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
@@ -145,7 +145,11 @@ pub(crate) enum Input {
     Message(Message),
     /// The new content of a message, with the time of the edit.
     Edit(i64, Item),
-    Reaction(i64, Reaction),
+    Reaction {
+        mid: i64,
+        reaction: Reaction,
+        is_own: bool,
+    },
     Erase(i64),
     /// A request starts, whose response may predate the following changes.
     Request,
@@ -175,6 +179,8 @@ pub(crate) struct TimelineState {
     pub(crate) floor: i64,
     /// The highest `mid` seen.
     pub(crate) newest: i64,
+    /// The messages whose counts of reactions must be fetched again.
+    pub(crate) outdated_counts: BTreeSet<i64>,
     log: Option<Vec<Input>>,
 }
 
@@ -186,6 +192,7 @@ impl Default for TimelineState {
             gaps: vec![(1, END)],
             floor: 0,
             newest: 0,
+            outdated_counts: BTreeSet::new(),
             log: None,
         }
     }
@@ -193,7 +200,7 @@ impl Default for TimelineState {
 
 impl TimelineState {
     pub(crate) fn apply(&mut self, stored: &mut impl Messages, input: Input) -> Result<()> {
-        if let Input::Message(_) | Input::Edit(..) | Input::Reaction(..) | Input::Erase(_) = input {
+        if let Input::Message(_) | Input::Edit(..) | Input::Reaction { .. } | Input::Erase(_) = input {
             self.log.take_if(|log| log.len() >= LOG_MAX);
             if let Some(log) = &mut self.log {
                 log.push(input.clone());
@@ -205,7 +212,23 @@ impl TimelineState {
                 self.add(stored, &message, false)?;
             }
             Input::Edit(mid, new) => change(stored, mid, |item| edit(item, new))?,
-            Input::Reaction(mid, reaction) => change(stored, mid, |item| react(item, reaction))?,
+            Input::Reaction {
+                mid,
+                reaction,
+                is_own,
+            } => change(stored, mid, |item| {
+                // The counts may include this reaction, or the one that it replaces. They never include the
+                // account's own.
+                let is_listed = item
+                    .reactions
+                    .iter()
+                    .any(|known| known.account == reaction.account);
+                if is_own || is_listed || item.more_reactions.is_empty() {
+                    react(item, reaction);
+                } else {
+                    self.outdated_counts.insert(mid);
+                }
+            })?,
             Input::Erase(mid) => change(stored, mid, erase)?,
             Input::Request => self.log = Some(Vec::new()),
             Input::Page(page) if self.log.is_some() => self.merge(stored, page)?,
@@ -361,6 +384,7 @@ impl TimelineState {
                 }
             }
             self.verify(start, end);
+            self.outdated_counts.retain(|mid| !(start..=end).contains(mid));
         }
         for message in &page.messages {
             let is_covered = range.is_some_and(|(start, end)| (start..=end).contains(&message.mid));

@@ -91,7 +91,7 @@ impl Log {
     /// Returns false if the input is about a recent message, and leaves it as it was.
     fn receive(&mut self, input: Input) -> bool {
         let (mid, is_duplicate) = match &input {
-            Input::Edit(mid, _) | Input::Reaction(mid, _) | Input::Erase(mid) => (Some(*mid), false),
+            Input::Edit(mid, _) | Input::Reaction { mid, .. } | Input::Erase(mid) => (Some(*mid), false),
             // Not by `mid` alone, which a rewind or another cluster can repeat.
             Input::Message(Message { mid, item, .. }) => (
                 None,
@@ -156,7 +156,7 @@ impl Transcript {
             (operation::BURN, _) => Kind::Burn,
             (_, Some((_, Input::Edit(..)))) => Kind::Edit,
             (_, Some((chat, Input::Stale(_)))) if is_readable => Kind::WithheldEdit(chat.clone()),
-            (_, Some((_, Input::Reaction(..)))) => Kind::Reaction,
+            (_, Some((_, Input::Reaction { .. }))) => Kind::Reaction,
             _ => Kind::Message,
         };
         if input.is_some_and(|(chat, input)| !self.log(&chat).receive(input)) {

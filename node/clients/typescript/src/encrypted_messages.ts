@@ -183,7 +183,11 @@ export class EncryptedMessages {
     const byBody = new Map(incoming.map(({ body }, index) => [body, results[index]]));
     return page.map((message) => {
       const reactions = message.reactions?.map((body) => ({ ...body, ...byBody.get(body) })).filter(({ text }) => text);
-      return { ...message, ...byBody.get(message), ...(reactions && { reactions }) };
+      const result = byBody.get(message);
+      // Nothing authenticates counts.
+      const uncounted = (result?.encrypted || result?.unreadable) &&
+        "moreReactions" in message && { moreReactions: undefined };
+      return { ...message, ...result, ...(reactions && { reactions }), ...uncounted };
     });
   }
 

@@ -104,9 +104,24 @@ export interface HistoryMessage extends Message {
   editedAtNs?: string;
   /** At most one per account. Removed reactions are omitted. */
   reactions: Reaction[];
+  /** With `countReactions`, and in a timeline: the counts of those that `reactions` leaves out. Never this account's. */
+  moreReactions?: ReactionCount[];
   /** Fields that other clients can set. The values of `extra` are base64. */
   udshow?: number;
   extra?: Record<string, string>;
+}
+
+export interface ReactionCount {
+  /** An empty text stands for all reactions that have no count of their own. */
+  text: string;
+  count: number;
+}
+
+export interface ReactionPage {
+  /** In no particular order. It can be empty although another page follows. */
+  reactions: Reaction[];
+  /** Set if another page follows. */
+  token?: string;
 }
 
 export interface HistoryPage {
@@ -211,10 +226,18 @@ export interface WireConversation extends Target, Partial<Omit<ConversationSumma
   mutedUntil?: Int64;
 }
 
+interface WireReaction {
+  account: string;
+  text: string;
+  timestamp: Int64;
+  data?: string;
+}
+
 interface WireHistoryItem {
   message: Payload;
   editedAt?: Int64;
-  reactions?: { account: string; text: string; timestamp: Int64; data?: string }[];
+  reactions?: WireReaction[];
+  moreReactions?: ReactionCount[];
 }
 
 export interface Response {
@@ -233,6 +256,7 @@ export interface Response {
   conversations?: WireConversation[];
   removed?: string[];
   messages?: WireHistoryItem[];
+  reactions?: WireReaction[];
   receipts?: { account: string; mid: number }[];
   attachment?: Attachment & { path: string; expiresAt: Int64; resumable?: boolean };
   devices?: (Omit<Device, "lastLogin"> & { lastLogin: Int64 })[];
@@ -320,22 +344,27 @@ export function unseenAfter(mentions: readonly UnseenMention[] | undefined, posi
   return left.length === 0 ? undefined : left.length === mentions?.length ? mentions : left;
 }
 
-export function toHistoryMessage({ message, editedAt, reactions = [] }: WireHistoryItem, me: string): HistoryMessage {
+export const toReactions = (reactions: WireReaction[] = []): Reaction[] =>
+  reactions
+    .filter(({ text }) => text !== "")
+    .map(({ account, text, timestamp, data }) => ({
+      account,
+      text,
+      timestamp: toMillis(timestamp),
+      timestampNs: String(timestamp),
+      ...(data && { data: fromBase64(data) }),
+    }));
+
+export function toHistoryMessage(item: WireHistoryItem, me: string): HistoryMessage {
+  const { message, editedAt, reactions, moreReactions } = item;
   return {
     ...toMessage(message, me),
     ...(message.udshow !== undefined && { udshow: message.udshow }),
     ...(message.extra && { extra: message.extra }),
     editedAt: editedAt === undefined ? undefined : toMillis(editedAt),
     editedAtNs: editedAt?.toString(),
-    reactions: reactions
-      .filter(({ text }) => text !== "")
-      .map(({ account, text, timestamp, data }) => ({
-        account,
-        text,
-        timestamp: toMillis(timestamp),
-        timestampNs: String(timestamp),
-        ...(data && { data: fromBase64(data) }),
-      })),
+    reactions: toReactions(reactions),
+    ...(moreReactions && { moreReactions }),
   };
 }
 

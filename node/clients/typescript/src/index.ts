@@ -26,6 +26,8 @@ export type {
   Person,
   Preferences,
   PushInfo,
+  ReactionCount,
+  ReactionPage,
   RoomInvitation,
   UnseenMention,
 } from "./extension.ts";

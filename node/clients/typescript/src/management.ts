@@ -11,8 +11,10 @@ import {
   type OpenRoomPage,
   type PeoplePage,
   type PushInfo,
+  type ReactionPage,
   type RoomInvitation,
   required,
+  toReactions,
   toTarget,
 } from "./extension.ts";
 import { type ClientOptions, Messaging } from "./messaging.ts";
@@ -77,6 +79,12 @@ export class Management extends Messaging {
   ): Promise<void> {
     const { closed, historyHidden, announcement, mentionEveryone } = settings;
     await this.request("configureRoom", { room, closed, historyHidden, announcement, mentionEveryone });
+  }
+
+  /** Returns who has reacted to a message that has `moreReactions`. `token` is that of the previous page. */
+  async reactionPage(conversation: Conversation, mid: number, token?: string): Promise<ReactionPage> {
+    const page = await this.request("reactions", { ...toTarget(conversation), mid, token });
+    return { reactions: toReactions(page.reactions), token: page.token };
   }
 
   /** Removes the reaction of a member of lower rank, in a room that this account leads. */

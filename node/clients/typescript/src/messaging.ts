@@ -176,12 +176,20 @@ export class Messaging extends Session {
     return [...all.values()];
   }
 
-  /** Returns messages with their edits and reactions. Pass at most one of `before` and `after`, an exclusive `mid`. */
+  /**
+   * Returns messages with their edits and reactions. Pass at most one of `before` and `after`, an exclusive `mid`.
+   * With `countReactions`, a message with many reactions lists only a few, and has `moreReactions`.
+   */
   async historyPage(
     conversation: Conversation,
-    { before, after, limit }: { before?: number; after?: number; limit?: number } = {},
+    {
+      before,
+      after,
+      limit,
+      countReactions,
+    }: { before?: number; after?: number; limit?: number; countReactions?: boolean } = {},
   ): Promise<HistoryPage> {
-    return this.#page("history", conversation, { mid: before, after, limit });
+    return this.#page("history", conversation, { mid: before, after, limit, countReactions });
   }
 
   /** Returns the message `mid`, unless it is erased or hidden from this account. */

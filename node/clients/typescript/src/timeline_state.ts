@@ -60,7 +60,7 @@ const UNSENT = Number.MAX_SAFE_INTEGER;
 /** From here on, a `mid` is a clock. A rewind does not repeat it, but another cluster can choose the same one. */
 const REPLICATED_MID_MIN = 2 ** 32;
 const NO_CONTENT = Object.fromEntries(
-  "text data udtype extend extra replyTo attachment mentions addedMentions forwarded burnable incomplete editedAt editedAtNs unreadable"
+  "text data udtype extend extra replyTo attachment mentions addedMentions forwarded burnable incomplete editedAt editedAtNs unreadable moreReactions"
     .split(" ")
     .map((name) => [name, undefined]),
 );
@@ -85,6 +85,8 @@ export class TimelineState<Extra extends object = object> {
   newest = 0;
   /** How often the server has lost messages. A `mid` from before a change may name another message. */
   rewinds = 0;
+  /** The messages whose `moreReactions` must be fetched again. */
+  readonly outdatedCounts = new Set<number>();
   /** The changes that the page in flight may predate. */
   #log?: (() => void)[];
 
@@ -128,10 +130,12 @@ export class TimelineState<Extra extends object = object> {
     });
   }
 
-  react(change: Pick<Reaction, "account" | "text"> & Stamp & { mid: number }): void {
+  react(change: Pick<Reaction, "account" | "text"> & Stamp & { mid: number }, isOwn = false): void {
     const { mid, account, text, timestamp, timestampNs } = change;
-    this.change(mid, ({ reactions }) => {
-      if (!isOlder(change, reactions.get(account))) reactions.set(account, { text, timestamp, timestampNs });
+    this.change(mid, ({ reactions, moreReactions }) => {
+      // The counts may include this reaction, or the one that it replaces. They never include the account's own.
+      if (moreReactions && !isOwn && !reactions.has(account)) this.outdatedCounts.add(mid);
+      else if (!isOlder(change, reactions.get(account))) reactions.set(account, { text, timestamp, timestampNs });
     });
   }
 

@@ -55,3 +55,18 @@ for (const { name, steps } of cases) {
     }
   });
 }
+
+test("a reaction of an unlisted account outdates the counts, and the others apply at once", () => {
+  const timeline = new TimelineState();
+  const counted = message({ mid: 5, id: "1", from: "a", reactions: [{ account: "first", text: "+" }] });
+  timeline.add({ ...counted, moreReactions: [{ text: "+", count: 40 }] });
+  const react = (account) => timeline.react(stamped({ mid: 5, account, text: "!", timestamp: "1" }), account === "me");
+  react("first");
+  react("me");
+  assert.deepEqual([...timeline.outdatedCounts], []);
+  react("other");
+  assert.deepEqual([...timeline.outdatedCounts], [5]);
+  assert.deepEqual(shown(timeline.find(5)).reactions, { first: "!", me: "!" });
+  timeline.erase(5);
+  assert.equal(timeline.find(5).moreReactions, undefined);
+});

@@ -248,12 +248,15 @@ function reactionsView({ chat, conversation }, target) {
       if (groups.has(text)) groups.get(text)?.push(account);
       else if (text) groups.set(text, [account]);
     }
+    const more = new Map(item.moreReactions?.map(({ text, count }) => [text, count]));
+    for (const text of more.keys()) if (text && !groups.has(text)) groups.set(text, []);
     const own = ownReaction(chat, item);
     const shown = [...groups].filter(([text], index) => index < CHIPS_MAX || text === own);
     drawChips(
       shown.map(([text, accounts]) => {
         const run = () => attempt(chat.thread(conversation).timeline.react(item.mid, text === own ? "" : text));
-        const [label, title] = [`${clip(text, LABEL_LENGTH_MAX)} ${accounts.length}`, names(chat, accounts)];
+        const count = accounts.length + (more.get(text) ?? 0);
+        const [label, title] = [`${clip(text, LABEL_LENGTH_MAX)} ${count}`, names(chat, accounts, count)];
         return { key: text, label, run, title, ariaLabel: `${label}: ${title}`, ariaPressed: String(text === own) };
       }),
     );
@@ -268,11 +271,11 @@ function reactionsView({ chat, conversation }, target) {
 /** @param {Chat} chat @param {Item} item */
 const ownReaction = ({ me }, { reactions }) => reactions.find(({ account }) => account === me)?.text;
 
-/** @type {(chat: Chat, accounts: string[]) => string} */
-function names(chat, accounts) {
+/** `count` includes the accounts that are not known. @type {(chat: Chat, accounts: string[], count?: number) => string} */
+function names(chat, accounts, count = accounts.length) {
   const listed = accounts.slice(0, NAMES_MAX).map((account) => chat.author(account));
-  return accounts.length > NAMES_MAX
-    ? t`${listed.join(", ")} and ${accounts.length - NAMES_MAX} more`
+  return count > listed.length && listed.length > 0
+    ? t`${listed.join(", ")} and ${count - listed.length} more`
     : listed.join(", ");
 }
 

@@ -1,5 +1,8 @@
 //! Compares the shown messages with the server's history.
 
+use std::time::Duration;
+
+use tim_client::messenger::HistoryOptions;
 use tim_client::wire::ErrorCode;
 use tim_client::wire::extension::{TimRequest, op};
 use tokio::sync::OwnedMutexGuard;
@@ -12,6 +15,10 @@ use crate::{ConversationId, Error, Item, Result, convert, media};
 pub(super) const PAGE_SIZE: u32 = 100;
 /// Larger rooms send no `read` events, and their receipts take several pages.
 const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
+/// The reactions of this period share one request for their message's counts.
+const RECOUNT_DELAY: Duration = Duration::from_secs(2);
+/// The most such requests per period.
+const RECOUNTS_MAX: usize = 5;
 /// The rejections that mean that this account can read nothing in a conversation.
 const NO_ACCESS: [ErrorCode; 4] = [
     ErrorCode::PermissionDenied,
@@ -80,6 +87,24 @@ impl Link {
         self.shared.apply(id, Input::Page(page)).await
     }
 
+    /// Fetches the newest of the messages whose counts of reactions are outdated.
+    #[tim_macros::boxed]
+    pub(super) async fn recount(&self, id: &ConversationId) -> Result<()> {
+        tokio::time::sleep(RECOUNT_DELAY).await;
+        let name = id.clone();
+        let newest = move |state: &mut State| {
+            let outdated = &state.local.entry(name).or_default().timeline.outdated_counts;
+            Ok(Vec::from_iter(outdated.iter().rev().take(RECOUNTS_MAX).copied()))
+        };
+        for mid in self.shared.with(newest).await? {
+            let _requesting = self.lock_request(id).await?;
+            self.shared.apply(id, Input::Request).await?;
+            let page = self.page(id, Some(mid.saturating_add(1)), 1).await?;
+            self.shared.apply(id, Input::Page(page)).await?;
+        }
+        Ok(())
+    }
+
     /// Stores the messages after `mid`. Returns their `mid` values, and whether more follow.
     #[tim_macros::boxed]
     pub(crate) async fn load_after(
@@ -90,7 +115,12 @@ impl Link {
     ) -> Result<(Vec<i64>, bool)> {
         let _requesting = self.lock_request(id).await?;
         self.shared.apply(id, Input::Request).await?;
-        let page = self.encryption.history_after(&id.chat()?, mid, limit).await?;
+        let options = HistoryOptions {
+            before: None,
+            after: Some(mid),
+            count_reactions: true,
+        };
+        let page = self.encryption.history_with(&id.chat()?, limit, options).await?;
         let page = Page {
             after: Some(mid),
             ..convert::page(page, None)
@@ -148,7 +178,12 @@ impl Link {
 
     #[tim_macros::boxed]
     pub(super) async fn page(&self, id: &ConversationId, before: Option<i64>, limit: u32) -> Result<Page> {
-        let page = self.encryption.history_page(&id.chat()?, before, limit).await;
+        let options = HistoryOptions {
+            before,
+            after: None,
+            count_reactions: true,
+        };
+        let page = self.encryption.history_with(&id.chat()?, limit, options).await;
         let page = match page.map_err(Error::from) {
             Err(error) if error.is_rejection(&NO_ACCESS) => Page {
                 before,

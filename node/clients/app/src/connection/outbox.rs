@@ -164,7 +164,14 @@ impl Link {
                     },
                 )?,
                 (None, Action::Edit(_)) => state.apply(&id, Input::Edit(mid, item))?,
-                (None, Action::React(_)) => state.apply(&id, Input::Reaction(mid, reaction_of(&item)))?,
+                (None, Action::React(_)) => {
+                    let own = Input::Reaction {
+                        mid,
+                        reaction: reaction_of(&item),
+                        is_own: true,
+                    };
+                    state.apply(&id, own)?;
+                }
                 (None, Action::Revoke(_)) => state.apply(&id, Input::Erase(mid))?,
             }
             state.apply(&id, Input::Replay)?;

@@ -13,7 +13,7 @@ use crate::connection::Link;
 use crate::state::State;
 use crate::store::files::{self, NewFile, Partial};
 use crate::timeline_state::{Input, Message, Messages as _};
-use crate::{ConversationId, Error, Item, Result, convert};
+use crate::{ConversationId, Error, Item, ReactionPage, Result, convert};
 
 /// These calls need a connection, except for the download of a cached file.
 #[cfg_attr(feature = "uniffi", cfg_eval::cfg_eval)]
@@ -95,6 +95,17 @@ impl Timeline {
         };
         self.core.link()?.client().burn(account, mid).await?;
         self.core.shared.apply(&self.id, Input::Erase(mid)).await
+    }
+
+    /// Fetches who has reacted to a message that has `more_reactions`. `token` is that of the previous page.
+    pub async fn reaction_page(&self, mid: i64, token: Option<String>) -> Result<ReactionPage> {
+        let chat = self.id.chat()?;
+        let link = self.core.link()?;
+        let page = link.client().reaction_page(&chat, mid, token).await?;
+        Ok(ReactionPage {
+            reactions: page.reactions.into_iter().map(convert::reaction).collect(),
+            token: page.token,
+        })
     }
 
     /// Removes the reaction of a room's member of lower rank.

@@ -50,7 +50,11 @@ fn input(name: &str, step: &Value) -> Input {
     match name {
         "message" => Input::Message(message(step)),
         "edit" => Input::Edit(mid, item),
-        "reaction" => Input::Reaction(mid, reaction(step)),
+        "reaction" => Input::Reaction {
+            mid,
+            reaction: reaction(step),
+            is_own: false,
+        },
         "erase" => Input::Erase(mid),
         "request" => Input::Request,
         "page" => Input::Page(Page {
@@ -121,6 +125,45 @@ fn shared_vectors_hold() {
     }
 }
 
+#[test]
+fn reaction_of_an_unlisted_account_outdates_the_counts_until_the_next_page() {
+    let mut state = TimelineState::default();
+    let mut stored = Stored::new();
+    let mut counted = message(&json!({"mid": "5", "id": "1", "from": "a"}));
+    let by = |account: &str, text: &str| Reaction {
+        account: account.to_owned(),
+        text: text.to_owned(),
+        timestamp: 1,
+    };
+    counted.item.reactions = vec![by("first", "+")];
+    counted.item.more_reactions = vec![crate::ReactionCount {
+        text: "+".to_owned(),
+        count: 40,
+    }];
+    let page = Input::Page(Page {
+        messages: vec![counted],
+        ..Page::default()
+    });
+    let change = |account: &str| Input::Reaction {
+        mid: 5,
+        reaction: by(account, "!"),
+        is_own: account == "me",
+    };
+    for (input, listed, is_outdated) in [
+        (Input::Request, 0, false),
+        (page.clone(), 1, false),
+        (change("first"), 1, false),
+        (change("me"), 2, false),
+        (change("other"), 2, true),
+        (Input::Request, 2, true),
+        (page, 1, false),
+    ] {
+        state.apply(&mut stored, input).unwrap();
+        assert_eq!(stored.get(&5).map_or(0, |item| item.reactions.len()), listed);
+        assert_eq!(state.outdated_counts.contains(&5), is_outdated);
+    }
+}
+
 /// Applies a random change to the server's history, and returns its delivery.
 fn change_history(history: &mut Stored, random: &mut impl rand::Rng, now: i64) -> Option<Input> {
     let mid = random.random_range(1..=now);
@@ -139,7 +182,11 @@ fn change_history(history: &mut Stored, random: &mut impl rand::Rng, now: i64) -
         }
         (1, Some(item)) => {
             item.reactions = vec![reaction_of(&new)];
-            Some(Input::Reaction(mid, reaction_of(&new)))
+            Some(Input::Reaction {
+                mid,
+                reaction: reaction_of(&new),
+                is_own: false,
+            })
         }
         (2, Some(_)) => history.remove(&mid).map(|_| Input::Erase(mid)),
         _ => {

@@ -2,7 +2,7 @@
 
 use futures::future::{BoxFuture, FutureExt as _, ready};
 use tim_client::encryption::{Content, Encryption, Error, Member, Status, e2ee};
-use tim_client::messenger::Chat;
+use tim_client::messenger::{Chat, HistoryOptions};
 use tim_client::wire::TimMessage;
 use tim_client::{Client, SendError};
 
@@ -85,7 +85,12 @@ impl Connection {
     pub async fn history(&self, chat: &Chat, count: u32) -> Result<Vec<Item>, Error> {
         let messages: Vec<TimMessage> = match (&self.encryption, chat) {
             (Some(encryption), _) => {
-                let page = encryption.history_page(chat, None, count).await?;
+                // A transcript does not show who has reacted.
+                let options = HistoryOptions {
+                    count_reactions: true,
+                    ..HistoryOptions::default()
+                };
+                let page = encryption.history_with(chat, count, options).await?;
                 page.messages.into_iter().map(|entry| entry.message).collect()
             }
             // These requests need no extension.

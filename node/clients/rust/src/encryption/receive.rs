@@ -8,7 +8,7 @@ use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, TimResponse};
 
 use super::twins::{self, Named, ReadMids};
 use super::{Encryption, Error, host, message};
-use crate::messenger::{Chat, Fetcher, HistoryPage};
+use crate::messenger::{Chat, Fetcher, HistoryOptions, HistoryPage};
 
 /// A decrypted message, or why this device cannot decrypt it.
 type Outcome = Result<Decrypted, String>;
@@ -25,11 +25,11 @@ impl Encryption {
         before: Option<i64>,
         limit: u32,
     ) -> Result<HistoryPage, Error> {
-        let request = TimRequest {
-            mid: before,
-            ..chat.history_request(limit)
+        let options = HistoryOptions {
+            before,
+            ..HistoryOptions::default()
         };
-        self.page(chat, &request).await
+        self.history_with(chat, limit, options).await
     }
 
     /// Like [`Client::history_after`](crate::Client::history_after), but decrypts.
@@ -37,11 +37,24 @@ impl Encryption {
     /// # Errors
     /// As [`Self::history_page`].
     pub async fn history_after(&self, chat: &Chat, mid: i64, limit: u32) -> Result<HistoryPage, Error> {
-        let request = TimRequest {
+        let options = HistoryOptions {
             after: Some(mid),
-            ..chat.history_request(limit)
+            ..HistoryOptions::default()
         };
-        self.page(chat, &request).await
+        self.history_with(chat, limit, options).await
+    }
+
+    /// Like [`Client::history_with`](crate::Client::history_with), but decrypts.
+    ///
+    /// # Errors
+    /// As [`Self::history_page`].
+    pub async fn history_with(
+        &self,
+        chat: &Chat,
+        limit: u32,
+        options: HistoryOptions,
+    ) -> Result<HistoryPage, Error> {
+        self.page(chat, &options.request(chat, limit)).await
     }
 
     /// Like [`Client::pins`](crate::Client::pins), but decrypts.
@@ -240,6 +253,10 @@ fn apply_history(messages: &mut [TimHistoryItem], outcomes: Vec<Outcome>, keeps_
     let mut outcomes = outcomes.into_iter();
     for item in messages {
         if let Some(outcome) = outcomes.next() {
+            // Nothing authenticates counts.
+            if !matches!(outcome, Ok(Decrypted::Plain)) {
+                item.more_reactions = None;
+            }
             apply(&mut item.message, outcome, keeps_udtype);
         }
         if let Some(reactions) = &mut item.reactions {

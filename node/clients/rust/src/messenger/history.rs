@@ -1,6 +1,6 @@
-//! History and pinned messages.
+//! History, reactions and pinned messages.
 
-use tim_wire::extension::{TimHistoryItem, TimRequest, TimResponse, op};
+use tim_wire::extension::{TimHistoryItem, TimReaction, TimRequest, TimResponse, op};
 
 use super::Chat;
 use crate::{Client, RequestError};
@@ -24,6 +24,38 @@ impl HistoryPage {
     }
 }
 
+/// Selects a page of history. Set at most one of `before` and `after`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HistoryOptions {
+    /// Only messages that are older than this `mid` are returned, newest first.
+    pub before: Option<i64>,
+    /// Only messages that are newer than this `mid` are returned, oldest first.
+    pub after: Option<i64>,
+    /// Whether a message with many reactions may list only a few, and count the others in `more_reactions`.
+    pub count_reactions: bool,
+}
+
+impl HistoryOptions {
+    pub(crate) fn request(self, chat: &Chat, limit: u32) -> TimRequest {
+        TimRequest {
+            mid: self.before,
+            after: self.after,
+            count_reactions: self.count_reactions.then_some(true),
+            ..chat.history_request(limit)
+        }
+    }
+}
+
+/// Some of the reactions to a message, in no particular order.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct ReactionPage {
+    /// It can be empty although another page follows.
+    pub reactions: Vec<TimReaction>,
+    /// The token for the next page, if there is one.
+    pub token: Option<String>,
+}
+
 impl Chat {
     pub(crate) fn history_request(&self, limit: u32) -> TimRequest {
         TimRequest {
@@ -44,11 +76,11 @@ impl Client {
         before: Option<i64>,
         limit: u32,
     ) -> Result<HistoryPage, RequestError> {
-        let request = TimRequest {
-            mid: before,
-            ..chat.history_request(limit)
+        let options = HistoryOptions {
+            before,
+            ..HistoryOptions::default()
         };
-        self.call(request).await.map(HistoryPage::of)
+        self.history_with(chat, limit, options).await
     }
 
     /// Returns up to `limit` messages that are newer than `mid`, oldest first. 0 starts at the beginning.
@@ -61,11 +93,47 @@ impl Client {
         mid: i64,
         limit: u32,
     ) -> Result<HistoryPage, RequestError> {
-        let request = TimRequest {
+        let options = HistoryOptions {
             after: Some(mid),
-            ..chat.history_request(limit)
+            ..HistoryOptions::default()
         };
-        self.call(request).await.map(HistoryPage::of)
+        self.history_with(chat, limit, options).await
+    }
+
+    /// Returns up to `limit` messages that `options` select.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn history_with(
+        &self,
+        chat: &Chat,
+        limit: u32,
+        options: HistoryOptions,
+    ) -> Result<HistoryPage, RequestError> {
+        self.call(options.request(chat, limit)).await.map(HistoryPage::of)
+    }
+
+    /// Returns who has reacted to the message `mid`. `token` is that of the previous page. It decrypts
+    /// nothing, because history lists all encrypted reactions.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn reaction_page(
+        &self,
+        chat: &Chat,
+        mid: i64,
+        token: Option<String>,
+    ) -> Result<ReactionPage, RequestError> {
+        let request = TimRequest {
+            mid: Some(mid),
+            token,
+            ..chat.request(op::REACTIONS)
+        };
+        let response = self.call(request).await?;
+        Ok(ReactionPage {
+            reactions: response.reactions.unwrap_or_default(),
+            token: response.token,
+        })
     }
 
     /// Returns the message `mid`, unless it is erased or hidden from this account.

@@ -71,7 +71,7 @@ pub use fetch::Fetcher;
 pub use forward::ForwardError;
 pub(crate) use forward::{forwarded, forwarded_keys};
 pub use growing::{GrowingMessage, GrowingMessages};
-pub use history::HistoryPage;
+pub use history::{HistoryOptions, HistoryPage, ReactionPage};
 pub use list::ConversationList;
 pub use markers::{Markers, Revision};
 pub use mentions::{MentionPage, Mentions};

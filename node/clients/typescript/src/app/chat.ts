@@ -117,7 +117,7 @@ export class Chat {
   /** Merges a history page, after those that were requested earlier. */
   fetch(range: { before?: number; after?: number; limit: number }, place?: (page: Page) => void): Promise<void> {
     const request = async () => {
-      const page = await this.#host.client.historyPage(this.conversation, range);
+      const page = await this.#host.client.historyPage(this.conversation, { ...range, countReactions: true });
       // Otherwise a view would request the same page without end.
       if (page.more && page.messages.length === 0) throw new TimError("disconnected", "the server sent an empty page");
       return { ...page, ...range };

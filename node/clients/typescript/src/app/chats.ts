@@ -223,7 +223,7 @@ export class Chats {
         if (isNews) this.events.add({ type: "message", conversation, mid, id });
       };
     } else if (name === "edited") change = (state) => state.edit(value);
-    else if (name === "reaction") change = (state) => state.react(value);
+    else if (name === "reaction") change = (state) => state.react(value, value.account === this.parts.client.account);
     else if (name === "revoked" || name === "burned") change = (state) => state.erase(value.mid);
     else if (name === "gap") change = (state) => state.reset();
     else return;

@@ -1,7 +1,7 @@
 // What an application sees of one conversation.
 
 import type { DownloadOptions } from "../attachments.ts";
-import type { Preferences } from "../extension.ts";
+import type { Preferences, ReactionPage } from "../extension.ts";
 import type { ForwardOptions } from "../forward.ts";
 import type { StreamOptions } from "../message_writer.ts";
 import type { Conversation, EditedContent, Message } from "../model.ts";
@@ -79,6 +79,8 @@ export interface Timeline extends Observable<TimelineSnapshot> {
   /** This and the following are the client's calls for this conversation. Offline, they fail at once. */
   pin(mid: number, pinned?: boolean): Promise<void>;
   forward(mid: number, to: Conversation, options?: ForwardOptions): Promise<Message>;
+  /** Returns who has reacted to an item that has `moreReactions`. */
+  reactionPage(mid: number, token?: string): Promise<ReactionPage>;
   burn(mid: number): Promise<void>;
   hide(): Promise<void>;
   clearHistory(): Promise<void>;

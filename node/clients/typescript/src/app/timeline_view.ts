@@ -3,7 +3,7 @@
 import type { DownloadOptions } from "../attachments.ts";
 import { backoffMs } from "../backoff.ts";
 import { Code, isOutage, outdatedMid, TimError } from "../errors.ts";
-import type { Preferences } from "../extension.ts";
+import type { Preferences, ReactionPage } from "../extension.ts";
 import type { ForwardOptions } from "../forward.ts";
 import type { StreamOptions } from "../message_writer.ts";
 import type { Content, Conversation, Message } from "../model.ts";
@@ -25,6 +25,8 @@ import type { Watch } from "./watch.ts";
 import { Window } from "./window.ts";
 
 const TYPING_MS = 5000;
+/** The reactions of this period share one request for their message's counts. */
+const RECOUNT_MS = 2000;
 /** Larger rooms send no `read` events, and their receipts take several pages. */
 const SMALL_ROOM_MEMBERS_MAX = 100;
 
@@ -64,6 +66,7 @@ export class TimelineView implements Timeline {
   #isFetching = false;
   #failures = 0;
   #retry?: ReturnType<typeof setTimeout>;
+  #recount?: ReturnType<typeof setTimeout>;
 
   constructor(host: TimelineHost, chat: Chat) {
     this.#host = host;
@@ -162,6 +165,10 @@ export class TimelineView implements Timeline {
 
   forward(mid: number, to: Conversation, options?: ForwardOptions): Promise<Message> {
     return this.#client.ifOnline(() => this.#client.forward(this.conversation, mid, to, options));
+  }
+
+  reactionPage(mid: number, token?: string): Promise<ReactionPage> {
+    return this.#client.ifOnline(() => this.#client.reactionPage(this.conversation, mid, token));
   }
 
   burn(mid: number): Promise<void> {
@@ -282,6 +289,7 @@ export class TimelineView implements Timeline {
       if (chat.isLoaded) this.#window.follow();
       chat.shown = this.#window.needed;
       this.#references.fetch();
+      if (chat.state.outdatedCounts.size > 0) this.#recount ??= setTimeout(() => this.#fetchCounts(), RECOUNT_MS);
     }
     this.#snapshot.changed();
     void this.#fetch();
@@ -356,6 +364,19 @@ export class TimelineView implements Timeline {
       this.#failed(error as Error);
     }
     this.#isFetching = false;
+    this.changed();
+  }
+
+  /** Fetches the message whose counts have been outdated the longest. If that fails, the timeline is verified again. */
+  async #fetchCounts(): Promise<void> {
+    const { state } = this.#chat;
+    const [mid = 0] = state.outdatedCounts;
+    state.outdatedCounts.delete(mid);
+    // The next login verifies all items.
+    if (state.find(mid) && this.#host.login()) {
+      await this.#chat.fetch({ before: mid + 1, limit: 1 }).catch(() => state.stale(mid - 1));
+    }
+    this.#recount = undefined;
     this.changed();
   }
 
