@@ -342,7 +342,11 @@ impl Scanner<'_> {
         let range = HistoryRange::up_to(Some(up_to));
         let databases = &self.search.runtime.databases;
         let count = SLICE_MESSAGES.min(self.budget.messages);
-        let shape = PageShape::MESSENGER.up_to(access.head);
+        // Only a match needs all of its reactions.
+        let shape = PageShape {
+            accepts_counts: true,
+            ..PageShape::MESSENGER.up_to(access.head)
+        };
         let read = databases.annotated_history(
             &conversation,
             &access.visibility,
@@ -370,9 +374,19 @@ impl Scanner<'_> {
             };
             last = Some(position);
             done += 1;
-            let has_text = |item: &TimHistoryItem| needle.is_in(&item.message);
-            let item = item(entry, annotated, self.viewer);
-            matches.extend(item.filter(has_text).map(|item| (position, in_chat(item, chat))));
+            let found = item(entry, annotated, self.viewer).filter(|item| needle.is_in(&item.message));
+            if found.is_some() && !annotated.annotations.unlisted.is_empty() {
+                let mids = [entry.mid()];
+                let read = databases.messages_by_mid(&conversation, &access.visibility, &mids, SLICE_BYTES);
+                let whole = read.await?.messages.pop();
+                let found = whole.and_then(|(entry, annotated)| item(&entry, &annotated, self.viewer));
+                let bytes = found.as_ref().map_or(0, encoded_bytes);
+                self.budget.bytes = self.budget.bytes.saturating_sub(bytes as u64);
+                // The slice ends here, so that it holds only one long list.
+                matches.extend(found.map(|item| (position, in_chat(item, chat))));
+                break;
+            }
+            matches.extend(found.map(|item| (position, in_chat(item, chat))));
         }
         Ok((matches, last.filter(|_| is_cut || done < messages.len())))
     }
