@@ -48,6 +48,7 @@ const STAND_INS = {
   "client.ts ./message_writer.ts": "shared/unused.ts",
   "messaging.ts ./transfers.ts": "media/lazy_transfers.ts",
   "messaging.ts ./encrypted_files.ts": "media/lazy_encrypted_files.ts",
+  "platform.ts ./fallbacks.ts": "shared/unused.ts",
   "index.ts ./call_signals.ts": "shared/unused.ts",
   "index.ts ./names.ts": "shared/unused.ts",
   "index.ts ./recovery.ts": "shared/unused.ts",

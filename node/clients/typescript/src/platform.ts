@@ -1,6 +1,7 @@
 // The browser globals that React Native and mini-programs lack, each with a fallback. No other module may assume them.
 
 import { TimError } from "./errors.ts";
+import { decodeBase64, encodeBase64, encodeUtf8, joinUrl, parseUrl } from "./fallbacks.ts";
 
 export type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -25,7 +26,6 @@ export interface HttpResponse {
 }
 
 const ARGUMENTS_MAX = 4096;
-const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /** Returns the application's function, or else the global one. */
 export function requireFetch(given?: Fetch): Fetch {
@@ -53,8 +53,7 @@ function fromBinary(binary: string): Bytes {
 
 export function toUtf8(text: string): Bytes {
   if (typeof TextEncoder === "function") return new TextEncoder().encode(text);
-  // With the flag `u`, this matches only lone surrogates.
-  return fromBinary(unescape(encodeURIComponent(text.replace(/[\ud800-\udfff]/gu, "\ufffd"))));
+  return fromBinary(encodeUtf8(text));
 }
 
 /** Keeps a byte order mark. The fallback throws if the bytes are not UTF-8. */
@@ -64,22 +63,11 @@ export function fromUtf8(bytes: Uint8Array): string {
 }
 
 export function toBase64(bytes: Uint8Array): string {
-  if (typeof btoa === "function") return btoa(toBinary(bytes));
-  let text = "";
-  for (let start = 0; start < bytes.length; start += 3) {
-    const bits = ((bytes[start] ?? 0) << 16) | ((bytes[start + 1] ?? 0) << 8) | (bytes[start + 2] ?? 0);
-    for (let i = 0; i < 4; i++) text += start + i <= bytes.length ? BASE64[(bits >> (18 - 6 * i)) & 63] : "=";
-  }
-  return text;
+  return typeof btoa === "function" ? btoa(toBinary(bytes)) : encodeBase64(bytes);
 }
 
 export function fromBase64(text: string): Bytes {
-  if (typeof atob === "function") return fromBinary(atob(text));
-  const digit = (index: number) => BASE64.indexOf(text.charAt(index));
-  return new Uint8Array((text.replace(/=+$/, "").length * 3) >> 2).map((_, index) => {
-    const first = Math.floor((index * 4) / 3);
-    return ((digit(first) << 6) | digit(first + 1)) >> (4 - 2 * (index % 3));
-  });
+  return typeof atob === "function" ? fromBinary(atob(text)) : decodeBase64(text);
 }
 
 /** React Native has a `URL` class, but it only joins its arguments. */
@@ -87,16 +75,12 @@ const hasUrl = () => typeof URL === "function" && new URL("a", "http://h/b/c").h
 
 /** Throws if the URL is not absolute. */
 export function normalizeUrl(url: string): string {
-  if (hasUrl()) return new URL(url).href;
-  const [, origin, rest = ""] = /^(\w+:\/\/[^/?#\s]+)\/?(\S*)$/.exec(url) ?? [];
-  if (!origin) throw new TypeError(`invalid URL: ${url}`);
-  return `${origin.toLowerCase()}/${rest}`;
+  return hasUrl() ? new URL(url).href : parseUrl(url);
 }
 
 /** Resolves a path that is relative to the directory of `base`. */
 export function resolveUrl(path: string, base: string): string {
-  if (hasUrl()) return new URL(path, base).href;
-  return normalizeUrl(base).replace(/[^/?]*(\?.*)?$/, "") + path.replace(/^\.\//, "");
+  return hasUrl() ? new URL(path, base).href : joinUrl(path, base);
 }
 
 /** React Native's signals have no `throwIfAborted` and no `reason`. */
