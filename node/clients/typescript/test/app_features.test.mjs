@@ -285,3 +285,25 @@ test("the list previews a queued edit and revocation, until they are cancelled",
   for (const id of ids) await timeline.cancel(id);
   assert.equal(previewed(), "text 2");
 });
+
+test("reactions of unlisted accounts share one request for their message's counts", async (context) => {
+  const { socket, sent, timeline, deliver } = await open(context, memoryStorage());
+  let count = 40;
+  const history = ({ countReactions }) => ({
+    messages: [{ message: wire(1), moreReactions: countReactions && [{ text: "+", count }] }],
+  });
+  serve(socket, { history });
+  await until(timeline, ({ isCurrent }) => isCurrent);
+  const before = requests(sent, "history").length;
+  for (const id of [2, 3, 4]) {
+    count++;
+    deliver({ ...wire(1), id, odType: 21, dataString: "+", timestamp: id });
+  }
+  const { items } = await until(timeline, ({ items }) => items[0].moreReactions[0].count === 43);
+  assert.deepEqual(items[0].reactions, []);
+  const later = requests(sent, "history").slice(before);
+  assert.deepEqual(
+    later.map(({ mid, limit }) => [mid, limit]),
+    [[2, 1]],
+  );
+});
