@@ -375,8 +375,7 @@ fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
             jobs.push((id.clone(), Job::Pins));
         }
         let local = state.local.get(id);
-        let has_outdated_counts = local.is_some_and(|local| !local.timeline.outdated_counts.is_empty());
-        if has_outdated_counts && live.spans().next().is_some() {
+        if local.is_some_and(|local| !local.timeline.outdated_counts.is_empty()) {
             jobs.push((id.clone(), Job::Recount));
         }
         if state.shown_gap(id)?.is_some() {

@@ -93,8 +93,9 @@ impl Link {
         tokio::time::sleep(RECOUNT_DELAY).await;
         let name = id.clone();
         let newest = move |state: &mut State| {
-            let outdated = &state.local.entry(name).or_default().timeline.outdated_counts;
-            Ok(Vec::from_iter(outdated.iter().rev().take(RECOUNTS_MAX).copied()))
+            let local = state.local.get(&name).into_iter();
+            let outdated = local.flat_map(|local| &local.timeline.outdated_counts);
+            Ok(Vec::from_iter(outdated.rev().take(RECOUNTS_MAX).copied()))
         };
         for mid in self.shared.with(newest).await? {
             let _requesting = self.lock_request(id).await?;
