@@ -121,6 +121,17 @@ impl Databases {
         Ok(lengths.await?.pop().unwrap_or(0))
     }
 
+    /// Returns `true` only if an account's list has fewer than `count` conversations. A list that was cached
+    /// with more is not counted again, so the result can be `false` although it has shrunk since.
+    #[crate::boxed]
+    pub async fn is_list_below(&self, account: &AccountId, count: usize) -> Result<bool, Report> {
+        let cached = self.long_list(account);
+        if cached.is_some_and(|(list, _)| list.ids().len() >= count) {
+            return Ok(false);
+        }
+        Ok(self.list_length(account).await? < count as u64)
+    }
+
     /// Adds a conversation to an account's list, durably.
     #[crate::boxed]
     pub async fn list_conversation(

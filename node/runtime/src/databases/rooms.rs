@@ -156,14 +156,8 @@ impl Databases {
         Ok(found.iter().all(|standing| standing.is_member()))
     }
 
-    /// Returns the rooms in an account's list with its standing in each, sorted by ID. Suspended ones are
-    /// omitted.
-    #[crate::boxed]
-    pub async fn rooms_of(&self, account: &AccountId) -> Result<Vec<(RoomId, Standing)>, Report> {
-        self.rooms_among(account, self.listed(account).await?).await
-    }
-
-    /// [`Self::rooms_of`] for a part of the list.
+    /// Returns the rooms in a part of an account's list with its standing in each, sorted by ID. Suspended
+    /// ones are omitted.
     #[crate::boxed]
     pub async fn rooms_among(
         &self,

@@ -3,13 +3,21 @@
 
 use super::Runtime;
 use crate::change_feed::Changes;
+use crate::conversation_cache::LONG_LIST_MIN;
 use crate::databases::{Acquaintance, Urgency};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tim_catalogue::Report;
-use tim_core::conversation::Relations;
-use tim_core::id::AccountId;
+use tim_core::conversation::{Relations, Standing};
+use tim_core::id::{AccountId, RoomId};
 use tim_core::inbox::Relationship;
-use tim_store::{InboxList, Listed};
+use tim_store::{InboxList, Listed, ListedConversation};
+
+/// All conversations of an account.
+enum WholeList<'a> {
+    Short(Vec<ListedConversation>),
+    Long(Arc<InboxList>, Changes<'a>),
+}
 
 impl Runtime {
     /// Learns of every commit so far in the databases of an account's list, if this node has cached it and it
@@ -33,29 +41,113 @@ impl Runtime {
         Ok((self.databases.inbox_list(changes, account).await?, changes))
     }
 
+    /// Returns an account's list, and caches it if it is long. A node also serves accounts that have no
+    /// session on it, for example when it reports a logout.
+    async fn whole_list(&self, account: &AccountId) -> Result<WholeList<'_>, Report> {
+        if self.databases.long_list(account).is_none() {
+            let listed = self.databases.listed(account).await?;
+            if listed.len() < LONG_LIST_MIN {
+                return Ok(WholeList::Short(listed));
+            }
+        }
+        let (list, changes) = self.current_list(account).await?;
+        Ok(WholeList::Long(list, changes))
+    }
+
+    /// Returns the wanted conversations of a long list, each with the account's relationship if it has a row.
+    async fn relationships_in(
+        &self,
+        list: &InboxList,
+        changes: Changes<'_>,
+        account: &AccountId,
+        is_wanted: impl Fn(&Listed) -> bool,
+    ) -> Result<Vec<(ListedConversation, Option<Relationship>)>, Report> {
+        let databases = &self.databases;
+        let mut wanted = list.conversations();
+        wanted.retain(|(_, listed)| is_wanted(&listed.what));
+        let keys = Vec::from_iter(wanted.iter().map(|(key, _)| *key));
+        let known = databases.known_summaries(changes, account, list.ids().len());
+        let summaries = databases
+            .current_summaries(&known, account, &keys, Urgency::Now)
+            .await?;
+        let mut found = Vec::with_capacity(wanted.len());
+        for ((_, listed), summary) in wanted.into_iter().zip(summaries) {
+            found.push((listed, summary.map(|summary| summary.relationship)));
+        }
+        Ok(found)
+    }
+
     /// [`Databases::acquaintances`](crate::databases::Databases::acquaintances), which may omit the accounts
     /// with which there is no friendship, request or block.
     #[crate::boxed]
     pub async fn related_accounts(&self, account: &AccountId) -> Result<Vec<Acquaintance>, Report> {
         let databases = &self.databases;
-        if databases.long_list(account).is_none() {
-            return databases.acquaintances(account).await;
-        }
-        let (list, changes) = self.current_list(account).await?;
-        let mut direct = list.conversations();
-        direct.retain(|(_, listed)| matches!(&listed.what, Listed::Direct(peer) if !databases.is_lost(peer)));
-        let keys = Vec::from_iter(direct.iter().map(|(key, _)| *key));
-        let known = databases.known_summaries(changes, account, list.ids().len());
-        let summaries = databases
-            .current_summaries(&known, account, &keys, Urgency::Now)
-            .await?;
+        let (list, changes) = match self.whole_list(account).await? {
+            WholeList::Short(listed) => return databases.acquaintances_among(account, listed).await,
+            WholeList::Long(list, changes) => (list, changes),
+        };
+        let is_direct = |what: &Listed| matches!(what, Listed::Direct(peer) if !databases.is_lost(peer));
         let unrelated = Relationship::Direct(Relations::default());
         let mut related = Vec::new();
-        for ((_, listed), summary) in direct.into_iter().zip(summaries) {
-            if summary.is_some_and(|summary| summary.relationship != unrelated) {
+        for (listed, relationship) in self.relationships_in(&list, changes, account, is_direct).await? {
+            if relationship.is_some_and(|relationship| relationship != unrelated) {
                 related.push(listed);
             }
         }
         databases.acquaintances_among(account, related).await
+    }
+
+    /// Returns the rooms in an account's list in which it has a wanted standing, sorted by ID. Suspended ones
+    /// are omitted.
+    #[crate::boxed]
+    pub async fn rooms_of(
+        &self,
+        account: &AccountId,
+        is_wanted: fn(Standing) -> bool,
+    ) -> Result<Vec<(RoomId, Standing)>, Report> {
+        let databases = &self.databases;
+        let (list, changes) = match self.whole_list(account).await? {
+            WholeList::Short(listed) => {
+                let mut rooms = databases.rooms_among(account, listed).await?;
+                rooms.retain(|(_, standing)| is_wanted(*standing));
+                return Ok(rooms);
+            }
+            WholeList::Long(list, changes) => (list, changes),
+        };
+        let is_room = |what: &Listed| matches!(what, Listed::Room(_));
+        let mut wanted = Vec::new();
+        let mut standings = HashMap::new();
+        for (listed, relationship) in self.relationships_in(&list, changes, account, is_room).await? {
+            let standing = match relationship {
+                Some(Relationship::Room(standing)) => standing,
+                Some(Relationship::Direct(_)) | None => Standing::default(),
+            };
+            if is_wanted(standing) {
+                standings.insert(listed.conversation, standing);
+                wanted.push(listed);
+            }
+        }
+        let mut rooms = Vec::with_capacity(wanted.len());
+        for listed in databases.active_in_list(account, wanted).await? {
+            if let Listed::Room(room) = listed.what {
+                rooms.push((room, standings[&listed.conversation]));
+            }
+        }
+        rooms.sort_by(|one, other| one.0.cmp(&other.0));
+        Ok(rooms)
+    }
+
+    /// Returns the rooms that an account has had any relation to, even if they are suspended.
+    #[crate::boxed]
+    pub async fn listed_rooms(&self, account: &AccountId) -> Result<HashSet<RoomId>, Report> {
+        let listed = match self.whole_list(account).await? {
+            WholeList::Short(listed) => listed,
+            WholeList::Long(list, _) => list.unpack().conversations,
+        };
+        let rooms = listed.into_iter().filter_map(|listed| match listed.what {
+            Listed::Room(room) => Some(room),
+            Listed::Direct(_) => None,
+        });
+        Ok(rooms.collect())
     }
 }

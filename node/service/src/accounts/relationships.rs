@@ -88,11 +88,8 @@ impl Accounts {
         account: &AccountId,
         keep: fn(Standing) -> bool,
     ) -> Result<Vec<RoomId>, Error> {
-        let known = self.runtime.databases.rooms_of(account).await?.into_iter();
-        Ok(known
-            .filter(|(_, standing)| keep(*standing))
-            .map(|(room, _)| room)
-            .collect())
+        let known = self.runtime.rooms_of(account, keep).await?;
+        Ok(known.into_iter().map(|(room, _)| room).collect())
     }
 
     /// Fails unless `from` may message `to`. On success, their conversation is durably in both conversation

@@ -58,7 +58,7 @@ impl OpenRequests {
         let value = runtime.config.limits.friend_requests_max;
         let half = value as usize / 2;
         // Accounts with few contacts are not cached, so requests to them cannot evict the others.
-        if !self.0.contains_key(addressee) && databases.list_length(addressee).await? < half as u64 {
+        if !self.0.contains_key(addressee) && databases.is_list_below(addressee, half).await? {
             return Ok(());
         }
         let shared = self.0.get_with(addressee.clone(), Arc::default);
@@ -69,7 +69,7 @@ impl OpenRequests {
             .is_none_or(|counted| is_near && counted <= arrived)
         {
             let counted = Some(clock::ordered_now());
-            let contacts = databases.acquaintances(addressee).await?;
+            let contacts = runtime.related_accounts(addressee).await?;
             let open = contacts.iter().filter(|contact| contact.awaits_answer()).count();
             *estimate = Estimate { counted, open };
         }

@@ -102,10 +102,10 @@ impl SendPath {
     #[crate::boxed]
     async fn exceeds_block_limit(&self, blocker: &AccountId, blocked: &AccountId) -> Result<bool, Error> {
         let limit = self.runtime.config.limits.blocks_from_non_friends_max;
-        if self.runtime.databases.list_length(blocked).await? < u64::from(limit) {
+        let databases = &self.runtime.databases;
+        if databases.is_list_below(blocked, limit as usize).await? {
             return Ok(false);
         }
-        let databases = &self.runtime.databases;
         let own = vec![Listed::Direct(blocker.clone())];
         if !databases.listed_among(blocked, own).await?.is_empty() {
             return Ok(false);

@@ -5,12 +5,10 @@ use crate::command::Command;
 use crate::error::{Error, Limit};
 use crate::limits::relationships::Counted;
 use crate::principal::Principal;
-use std::collections::HashSet;
 use tim_catalogue::protocol;
 use tim_core::conversation::{Refusal, RoomOperation, Standing};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
-use tim_store::Listed;
 use tim_wire::ErrorCode;
 
 /// The longest text of a notice.
@@ -90,11 +88,12 @@ impl SendPath {
     pub(super) async fn limit_invitations(&self, invitee: &AccountId) -> Result<(), Error> {
         let key = "rooms.open_invitations_max";
         let value = self.runtime.config.rooms.open_invitations_max;
-        if self.runtime.databases.list_length(invitee).await? < u64::from(value) {
+        let databases = &self.runtime.databases;
+        if databases.is_list_below(invitee, value as usize).await? {
             return Ok(());
         }
-        let known = self.runtime.databases.rooms_of(invitee).await?.into_iter();
-        let open = Vec::from_iter(known.filter_map(|(room, standing)| standing.is_invited().then_some(room)));
+        let known = self.runtime.rooms_of(invitee, Standing::is_invited).await?;
+        let open = Vec::from_iter(known.into_iter().map(|(room, _)| room));
         if open.len() < value as usize {
             return Ok(());
         }
@@ -156,10 +155,11 @@ impl SendPath {
         } else {
             joined.min(by_non_friends)
         };
-        if self.runtime.databases.list_length(owner).await? < u64::from(lowest) {
+        let databases = &self.runtime.databases;
+        if databases.is_list_below(owner, lowest as usize).await? {
             return Ok(());
         }
-        let count = self.listed_rooms(owner).await?.len();
+        let count = self.runtime.listed_rooms(owner).await?.len();
         if let Some(room) = room
             && sender != owner
             && count >= by_non_friends as usize
@@ -188,7 +188,7 @@ impl SendPath {
         let mut members = 0;
         let mut invited = Vec::new();
         let mut unjoined = Vec::new();
-        for (id, standing) in self.runtime.databases.rooms_of(owner).await? {
+        for (id, standing) in self.runtime.rooms_of(owner, |_| true).await? {
             match standing {
                 _ if id == *room => own = Some(standing),
                 Standing::MEMBER => members += 1,
@@ -208,7 +208,7 @@ impl SendPath {
         }
         // A list keeps every room, and every sync reads it. Each non-friend has its own allowance for
         // lengthening it.
-        let shared = self.listed_rooms(sender).await?;
+        let shared = self.runtime.listed_rooms(sender).await?;
         if unjoined.iter().filter(|id| shared.contains(*id)).count() < UNJOINED_ROOMS_MAX {
             return Ok(());
         }
@@ -222,16 +222,6 @@ impl SendPath {
             &protocol::REFUSED_BY_A_RULE,
             detail,
         ))
-    }
-
-    /// Returns the rooms that an account has had any relation to.
-    async fn listed_rooms(&self, account: &AccountId) -> Result<HashSet<RoomId>, Error> {
-        let listed = self.runtime.databases.listed(account).await?.into_iter();
-        let rooms = listed.filter_map(|listed| match listed.what {
-            Listed::Room(room) => Some(room),
-            Listed::Direct(_) => None,
-        });
-        Ok(rooms.collect())
     }
 
     fn too_many_rooms(&self, key: &'static str, value: u32) -> Error {

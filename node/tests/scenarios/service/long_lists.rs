@@ -156,6 +156,21 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// Checks that the lists of rooms follow a change of a cached standing.
+    async fn block_a_room(&self) {
+        let accounts = &self.service.accounts;
+        let alice = &self.alice.account;
+        let mut joined = accounts.joined_rooms(alice).await.unwrap();
+        assert_eq!(joined.len(), ROOMS);
+        assert!(accounts.blocked_rooms(alice).await.unwrap().is_empty());
+
+        let room = joined.remove(0);
+        let block = membership(&room, RoomOperation::Block, None);
+        self.service.send_path.submit(&self.alice, block).await.unwrap();
+        assert_eq!(accounts.joined_rooms(alice).await.unwrap(), joined);
+        assert_eq!(accounts.blocked_rooms(alice).await.unwrap(), [room]);
+    }
+
     /// Makes one change. Returns its text if it is a message, and whether that mentions Alice.
     async fn change(&mut self, step: u64) -> Option<(String, bool)> {
         // Few conversations are chosen, so that each gets several kinds of change.
@@ -242,6 +257,7 @@ async fn long_list_shows_every_change_and_reads_nothing_else() {
         with_rows(&scene.service, scene.backlog()).await.1 <= ROWS_MAX
     })
     .await;
+    Box::pin(scene.block_a_room()).await;
 }
 
 #[tim_macros::scenario]
