@@ -129,12 +129,36 @@ impl Databases {
             }
             summaries.push(summary.flatten());
         }
-        let read = self.inbox_summaries(account, &unknown, urgency).await?;
-        for (index, summary) in indexes.into_iter().zip(read) {
-            known.insert(keys[index].conversation, summary);
-            summaries[index] = summary;
+        let groups = self.group_keys(&unknown, |key| &key.conversation.0[..]);
+        let mut reads = Vec::with_capacity(groups.len());
+        for (_, keys) in &groups {
+            reads.push(self.admitted_summaries(account, keys, urgency));
+        }
+        let read = try_join_all(reads).await?;
+        let places = groups.iter().flat_map(|(places, _)| places);
+        for (place, summary) in places.zip(read.into_iter().flatten()) {
+            known.insert(unknown[*place].conversation, summary);
+            summaries[indexes[*place]] = summary;
         }
         Ok(summaries)
+    }
+
+    /// [`Self::inbox_summaries`] in one database. A full read first waits for its share of the rows in
+    /// flight, as a full sync does.
+    async fn admitted_summaries(
+        &self,
+        account: &AccountId,
+        keys: &[InboxKey],
+        urgency: Urgency,
+    ) -> Result<Vec<Option<Summary>>, Report> {
+        let _permit = match (urgency, keys.first()) {
+            (Urgency::FullSync, Some(key)) => {
+                let (name, _) = self.place(&key.conversation.0);
+                Some(self.admit(&name, Priority::Login, keys.len()).await?)
+            }
+            _ => None,
+        };
+        self.inbox_summaries(account, keys, urgency).await
     }
 
     /// Returns a summary for each of an account's conversations. See [`tim_store::inbox::summaries`].
