@@ -2,30 +2,37 @@
 
 use super::inbox::{call, post, request, text};
 use super::reads::with_rows;
-use super::{create_room, membership, start_with, user};
+use super::{create_room, launch, membership, user};
 use crate::support::administered::Administered;
 use crate::support::messenger::auth_with_gaps;
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
-use crate::support::{TestCluster, eventually};
+use crate::support::repartition::{self, await_control_group, split_request, until_phase};
+use crate::support::rewind::Snapshot;
+use crate::support::{TestCluster, eventually, operator};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use futures::future::join_all;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_core::conversation::{MemberStateChange, RoomOperation};
+use tim_config::AccountIds;
+use tim_core::conversation::{MemberStateChange, RoomOperation, SentMessages};
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Token};
 use tim_core::placement;
 use tim_node_runtime::conversation_cache::LONG_LIST_MIN;
+use tim_node_service::accounts::deletion;
 use tim_node_service::lists::UnreadTotal;
 use tim_node_service::messenger::Chat;
 use tim_node_service::{Principal, Service};
+use tim_proto::control::v1::RepartitionPhase;
 use tim_wire::Encoding;
 use tim_wire::extension::message::MENTIONS;
 use tim_wire::extension::{TimRequest, TimResponse, op};
 use tim_wire::structs::operation::NORMAL;
+use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 /// Alice's first conversations are rooms.
@@ -78,6 +85,9 @@ struct Scene<'a> {
     cluster: &'a TestCluster,
     alice: Principal,
     conversations: Vec<Conversation>,
+    /// The texts of the newest message and the newest mention that a step has sent.
+    newest: Option<String>,
+    newest_mention: Option<String>,
 }
 
 impl<'a> Scene<'a> {
@@ -103,6 +113,8 @@ impl<'a> Scene<'a> {
             cluster,
             alice,
             conversations,
+            newest: None,
+            newest_mention: None,
         };
         assert_eq!(scene.backlog().await.len(), LONG_LIST_MIN);
         scene
@@ -208,38 +220,94 @@ impl<'a> Scene<'a> {
         changed.await.unwrap();
         None
     }
+
+    /// Makes one change, which every kind of request must show.
+    async fn step(&mut self, step: u64) {
+        let mut undelivered = Vec::new();
+        if let Some((said, is_mention)) = Box::pin(self.change(step)).await {
+            undelivered.push(said.clone());
+            if is_mention {
+                self.newest_mention = Some(said.clone());
+            }
+            self.newest = Some(said);
+        }
+        assert_eq!(self.total().await, self.expected_total(), "step {step}");
+        for (operation, expected) in [
+            (op::CONVERSATIONS, &self.newest),
+            (op::SEARCH, &self.newest),
+            (op::MENTIONS, &self.newest_mention),
+        ] {
+            let first = self.first_text(operation).await;
+            assert_eq!(&first, expected, "{operation} in step {step}");
+        }
+        assert_eq!(self.backlog().await, undelivered, "step {step}");
+    }
+
+    /// Erases the newest customer, whose message is unread.
+    async fn erase(&mut self) {
+        let erased = self.conversations.pop().unwrap();
+        assert_eq!(erased.unread, 1);
+        let account = &erased.sender.account;
+        let begun = deletion::begin(&self.service.accounts, account, SentMessages::Erased);
+        begun.await.unwrap();
+        eventually("the deletion", async || {
+            deletion::list(&self.service.runtime).await.unwrap().is_empty()
+        })
+        .await;
+        assert_eq!(self.total().await, self.expected_total());
+    }
+
+    /// Moves all slots but the first to `d1`.
+    async fn split(&self) {
+        await_control_group(self.cluster).await;
+        let mut control = operator::connect(self.cluster, 0).await;
+        let split = split_request("split", 1, 10_000);
+        assert_eq!(repartition::start(&mut control, split).await, None);
+        until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
+    }
+
+    /// Lets `d1` lose a mute that the node has cached. Snapshots use another thread, because the node runs on
+    /// this one and may hold the lock.
+    async fn rewind(&self) {
+        let expected = self.total().await;
+        let file = self.cluster.directory.path().join("data").join("d1.db");
+        let take = move || Handle::current().block_on(Snapshot::take(&file));
+        let snapshot = spawn_blocking(take).await.unwrap();
+        let mute = MemberStateChange {
+            muted: Some(true),
+            ..MemberStateChange::default()
+        };
+        let chat = &self.conversations[LONG_LIST_MIN - 1].chats[1];
+        let muted = self.service.change_conversation(&self.alice, chat, mute);
+        muted.await.unwrap();
+        assert_eq!(self.total().await.muted_messages, expected.muted_messages + 1);
+        let promote = move || Handle::current().block_on(snapshot.promote());
+        spawn_blocking(promote).await.unwrap();
+        eventually("the total of the snapshot", async || {
+            self.service.lists.unread_total(&self.alice).await == Ok(expected)
+        })
+        .await;
+    }
 }
 
 #[tim_macros::scenario]
 async fn long_list_shows_every_change_and_reads_nothing_else() {
-    let (service, (_node, cluster)) =
-        start_with(|config| config.accounts.allow_non_friend_messages = true).await;
+    let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
+    cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
+    let launched = launch(&cluster, |config| {
+        config.accounts.ids = AccountIds::Names;
+        config.accounts.allow_non_friend_messages = true;
+    });
+    let mut node = Box::pin(launched).await;
+    let service = node.ready().await.unwrap();
     let mut scene = Box::pin(Scene::new(service, &cluster)).await;
     let (total, rows) = with_rows(&scene.service, scene.total()).await;
     assert_eq!(total, scene.expected_total());
     assert!(rows > ROWS_MAX, "the first count has read only {rows} rows");
     assert_eq!(scene.first_text(op::MENTIONS).await, None);
 
-    let mut newest = None;
-    let mut newest_mention = None;
     for step in 0..15 {
-        let mut undelivered = Vec::new();
-        if let Some((said, is_mention)) = Box::pin(scene.change(step)).await {
-            undelivered.push(said.clone());
-            if is_mention {
-                newest_mention = Some(said.clone());
-            }
-            newest = Some(said);
-        }
-        assert_eq!(scene.total().await, scene.expected_total(), "step {step}");
-        assert_eq!(scene.first_text(op::CONVERSATIONS).await, newest, "step {step}");
-        assert_eq!(scene.first_text(op::SEARCH).await, newest, "step {step}");
-        assert_eq!(
-            scene.first_text(op::MENTIONS).await,
-            newest_mention,
-            "step {step}"
-        );
-        assert_eq!(scene.backlog().await, undelivered, "step {step}");
+        Box::pin(scene.step(step)).await;
     }
 
     // Background jobs receive rows too, so one quiet attempt suffices.
@@ -257,7 +325,12 @@ async fn long_list_shows_every_change_and_reads_nothing_else() {
         with_rows(&scene.service, scene.backlog()).await.1 <= ROWS_MAX
     })
     .await;
+
+    Box::pin(scene.erase()).await;
+    Box::pin(scene.split()).await;
+    Box::pin(scene.step(15)).await;
     Box::pin(scene.block_a_room()).await;
+    Box::pin(scene.rewind()).await;
 }
 
 #[tim_macros::scenario]
