@@ -97,6 +97,11 @@ pub enum Withdrawal {
     /// A bot's webhook whose secret has this hash was removed or replaced.
     BotWebhook(AccountId, u64),
     Mailbox(MailboxId),
+    /// A creation record was dismissed. If it returned, its account would be blocked again.
+    CreationRecord {
+        id: Vec<u8>,
+        created_ns: i64,
+    },
 }
 
 /// One of an account's two shares of the log. It is stored with postcard, so variants are only appended.
@@ -130,7 +135,7 @@ impl Withdrawal {
             }
             Self::Conversation(record) => placement::slot(&record.conversation.0),
             Self::Token { slot, .. } => *slot,
-            Self::Code { list, .. } => placement::slot(list),
+            Self::Code { list: id, .. } | Self::CreationRecord { id, .. } => placement::slot(id),
             Self::BotWebhook(..) => placement::slot(BOT_WEBHOOKS_ID),
             Self::Mailbox(id) => placement::slot(&id.0),
         }
@@ -152,7 +157,8 @@ impl Withdrawal {
             | Self::Traces(..)
             | Self::Code { .. }
             | Self::BotWebhook(..)
-            | Self::Mailbox(_) => Vec::new(),
+            | Self::Mailbox(_)
+            | Self::CreationRecord { .. } => Vec::new(),
         }
     }
 

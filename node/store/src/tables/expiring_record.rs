@@ -12,6 +12,7 @@ use crate::sql::model::Model;
 use crate::sql::seal::place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
+use crate::sql::withdrawal::Withdrawal;
 use crate::tables::relocated::{self, Location};
 
 /// The column `kind`.
@@ -113,9 +114,29 @@ pub async fn put_creation_record(
 
 /// Makes a creation record expire.
 pub async fn dismiss_creation_record(database: &Database, epoch: Epoch, id: &[u8]) -> Result<(), StoreError> {
-    let dismiss = |record: &mut ExpiringRecord| std::mem::take(&mut record.expires_ms) != 0;
+    change_record(database, epoch, CREATION_RECORD, id, &expire).await?;
+    Ok(())
+}
+
+/// Repeats [`dismiss_creation_record`] after a rewind, unless the record is that of another account.
+pub(crate) async fn repeat_dismissal(
+    database: &Database,
+    epoch: Epoch,
+    id: &[u8],
+    created_ns: i64,
+) -> Result<(), StoreError> {
+    let dismiss = |record: &mut ExpiringRecord| creation_time(record) == Some(created_ns) && expire(record);
     change_record(database, epoch, CREATION_RECORD, id, &dismiss).await?;
     Ok(())
+}
+
+/// Returns whether that has changed the record.
+fn expire(record: &mut ExpiringRecord) -> bool {
+    std::mem::take(&mut record.expires_ms) != 0
+}
+
+fn creation_time(record: &ExpiringRecord) -> Option<i64> {
+    record.value.as_slice().try_into().ok().map(i64::from_be_bytes)
 }
 
 /// Returns [`CreationRecord::created_ns`], unless the creation record has expired.
@@ -134,7 +155,7 @@ pub async fn creation_record(
     if record.expires_ms <= now_ms {
         return Ok(None);
     }
-    Ok(record.value.try_into().ok().map(i64::from_be_bytes))
+    Ok(creation_time(&record))
 }
 
 async fn change_record(
@@ -154,6 +175,13 @@ async fn change_record(
             let mut after = before.clone();
             if change(&mut after) {
                 write(transaction, key, location, version, &after).await?;
+                let is_dismissed = kind == CREATION_RECORD && after.expires_ms == 0;
+                if is_dismissed && let Some(created_ns) = creation_time(&after) {
+                    transaction.withdrawals.push(Withdrawal::CreationRecord {
+                        id: id.to_vec(),
+                        created_ns,
+                    });
+                }
             }
             Ok(Changed { before, after })
         })

@@ -1,17 +1,20 @@
 //! The rows that move to a table of their own at feature level 8.
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use tim_core::budget::{Charge, Purpose, Usage};
 use tim_store::expiring_record::{self, Counter, CreationRecord, ExpiringRecord};
-use tim_store::{Database, DeletedId, budget, erase, token};
+use tim_store::{Database, DeletedId, budget, erase, migration, token, withdrawals};
+use tokio::sync::mpsc;
 
 use crate::jobs::expire;
+use crate::mailbox::CONTEXT;
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 
 on_every_engine!(
     row_moves_with_its_first_write_at_level_8,
     nodes_of_both_levels_create_one_row,
     creation_record_is_dismissed_by_either_release,
+    replayed_dismissal_spares_a_later_record,
 );
 
 const EXPIRES_MS: i64 = 1_000;
@@ -135,4 +138,30 @@ async fn creation_record_is_dismissed_by_either_release(engine: Engine) {
     dismissed.await.unwrap();
     assert_eq!(created_ns(&database).await, None);
     assert_eq!(token::find(&database, EPOCH, b"created", 0).await.unwrap(), None);
+}
+
+async fn replayed_dismissal_spares_a_later_record(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    write_each(&fresh.newest_node().await).await;
+    let (store, database) = fresh.raw_node();
+    migration::prepare(&database).await.unwrap();
+    let (log, mut committed) = mpsc::channel(1);
+    withdrawals::attach(&store, log, |_| None);
+    let dismiss = expiring_record::dismiss_creation_record(&database, EPOCH, b"created");
+    let logged = async { committed.recv().await.unwrap().withdrawals };
+    let (dismissed, logged) = join(dismiss, logged).await;
+    dismissed.unwrap();
+
+    for (time_ns, expected) in [(CREATED.created_ns, None), (8, Some(8))] {
+        let record = CreationRecord {
+            created_ns: time_ns,
+            ..CREATED
+        };
+        expiring_record::put_creation_record(&database, EPOCH, b"created", record)
+            .await
+            .unwrap();
+        let replay = withdrawals::replay(&database, EPOCH, &logged[0], true, &CONTEXT);
+        withdrawals::replaying(replay).await.unwrap();
+        assert_eq!(created_ns(&database).await, expected);
+    }
 }

@@ -19,7 +19,7 @@ use crate::sql::transaction::Transaction;
 use crate::tables::deletion::Deletion;
 use crate::tables::ids::MemberStateId;
 use crate::tables::token::{self, BOT_WEBHOOKS_ID, BotWebhook};
-use crate::tables::{self, account_row, block, mailbox, member_state, push};
+use crate::tables::{self, account_row, block, expiring_record, mailbox, member_state, push};
 
 /// Repeats a withdrawal, except [`Withdrawal::Traces`], which needs the account's database too. `is_missing`
 /// says that it is newer than the time up to which the database is known to be intact. Safe to repeat.
@@ -70,6 +70,9 @@ pub async fn replay(
             let changes = [((*id, Operation::Delete), epoch)];
             let outcomes = mailbox::change(database, &changes, mailboxes, None).await?;
             outcomes.into_iter().map(|one| one.map(drop)).collect()
+        }
+        Withdrawal::CreationRecord { id, created_ns } => {
+            return expiring_record::repeat_dismissal(database, epoch, id, *created_ns).await;
         }
         _ => {
             let repeated = database.transact(Access::Write, async |transaction| {
