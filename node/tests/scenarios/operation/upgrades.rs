@@ -31,7 +31,7 @@ const NEWEST: u8 = FeatureLevel::SUPPORTED.0;
 /// The highest feature level that the last release supports.
 const RELEASE_LEVEL: u8 = 7;
 /// Whether the last release knows all migrations of the current build.
-const RELEASE_KNOWS_SCHEMA: bool = true;
+const RELEASE_KNOWS_SCHEMA: bool = false;
 
 /// The binary that a node runs.
 #[derive(Clone, Copy)]

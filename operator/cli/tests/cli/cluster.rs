@@ -134,7 +134,7 @@ fn every_printed_address_answers(block: &str) {
 
 /// Checks that the output shows sizes and progress, and no warnings.
 fn figures_are_told(place: &Place, progress: &str) {
-    assert!(progress.contains("databases migrated (schema 16)"), "{progress}");
+    assert!(progress.contains("databases migrated (schema 17)"), "{progress}");
     let status = place.await_status("sizes and lags", |status| {
         let all = |list: &str, field: &str, wanted: fn(u64) -> bool| {
             let rows = status[list].as_array().unwrap();

@@ -41,6 +41,7 @@ pub(super) const STEPS: &[Step] = &[
     step!("m0014_lists_and_jobs"),
     step!("m0015_writers"),
     step!("m0016_message_blocks"),
+    step!("m0017_reactions_and_records"),
 ];
 
 impl Step {
