@@ -17,7 +17,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::integrity::{authenticate_row, shown_key};
 use crate::sql::key_state::key_of;
-use crate::sql::log::{Repair, Repaired};
+use crate::sql::log::{Repair, Repaired, filter};
 use crate::sql::rows::{Behind, SlotRange, condition};
 use crate::sql::schema::{Kind, Table};
 use crate::sql::seal::Unsealable;
@@ -196,6 +196,9 @@ impl Scan<'_> {
                     .await?;
                 if table.code == ANNOTATION.code {
                     delete_uncounted_reactions(transaction, slot, row).await?;
+                } else if table.code == SEARCH_FILTER.code {
+                    // The job continues after the newest filter, and would never fill a gap.
+                    filter::delete_through(transaction, (slot, key_of(&row[1])), Seq(u64::MAX)).await?;
                 }
                 Ok(())
             });

@@ -23,13 +23,13 @@ on_every_engine!(
     other_rows_are_deleted_only_on_request,
 );
 
-async fn repair(database: &Database, options: Options) -> Findings {
+pub(crate) async fn repair(database: &Database, options: Options) -> Findings {
     let mut findings = Findings::default();
     repair::run(database, options, &mut findings).await.unwrap();
     findings
 }
 
-async fn damage(fresh: &Fresh, table: &str, condition: &str) {
+pub(crate) async fn damage(fresh: &Fresh, table: &str, condition: &str) {
     let text =
         format!("UPDATE tim_{table} SET sealed = SUBSTR(sealed, 1, LENGTH(sealed) - 1) WHERE {condition}");
     fresh.sql(&text).await;
@@ -109,7 +109,7 @@ async fn repair_gives_up_exactly_the_lost_entries_of_either_form(engine: Engine)
 }
 
 /// Returns a room with `count` messages of Bob, and the position of the first.
-async fn room_with(database: &Database, count: usize) -> (Room, u64) {
+pub(crate) async fn room_with(database: &Database, count: usize) -> (Room, u64) {
     let mut room = Room::named("room");
     room.ask(database, "alice", "alice", RoomOperation::Create)
         .await

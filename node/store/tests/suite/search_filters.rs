@@ -4,16 +4,24 @@ use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use tim_core::conversation::{Entry, Operation, Submission};
-use tim_core::id::Seq;
+use tim_core::conversation::{Entry, Operation, RoomOperation, Submission};
+use tim_core::id::{Epoch, Seq};
 use tim_core::inbox::Visibility;
+use tim_core::placement;
+use tim_core::withdrawal::ConversationWithdrawal;
+use tim_store::erase::{self, RoomErasure};
 use tim_store::packing::{self, Policy};
+use tim_store::repair::Options;
+use tim_store::rotation::{self, RotationStep};
 use tim_store::search_filter::{self, Sieve};
-use tim_store::{Database, Removal, erase, message, migration};
+use tim_store::{Database, Removal, message, migration, withdrawals};
 
-use crate::packing::{erase_account, keep_newest};
+use crate::packing::{erase_account, keep_newest, log_of};
+use crate::repair::{damage, repair, room_with};
+use crate::repartition::{HALF, Split, pairs};
 use crate::support::{
-    EPOCH, Engine, Fresh, Pair, append_one, on_every_engine, state_of, stored, submission, whole,
+    EPOCH, Engine, Fresh, Pair, append_one, database_name, on_every_engine, state_of, stored, submission,
+    whole,
 };
 
 on_every_engine!(
@@ -21,6 +29,9 @@ on_every_engine!(
     filter_has_an_edit_that_was_not_merged,
     damaged_or_partly_hidden_segment_is_scanned,
     filters_wait_for_their_level_but_every_node_empties_them,
+    move_copies_rebuilt_and_emptied_filters,
+    filters_follow_a_replayed_erasure_a_repair_and_a_key_rotation,
+    erasure_of_a_room_empties_its_filters,
 );
 
 const SEGMENT: u64 = 256;
@@ -30,7 +41,7 @@ fn plain_text(entry: &Entry) -> String {
 }
 
 #[tim_macros::boxed]
-async fn build_all(database: &Database) {
+pub(crate) async fn build_all(database: &Database) {
     for log in search_filter::unfiltered_logs(database, None).await.unwrap().0 {
         let mut next = Some(Seq(0));
         while let Some(after) = next {
@@ -44,23 +55,32 @@ async fn build_all(database: &Database) {
 /// A conversation, and the text that history shows at each position.
 struct Chat {
     database: Database,
+    epoch: Epoch,
     pair: Pair,
+    head: u64,
     texts: BTreeMap<u64, String>,
     /// The texts that were edited, erased or trimmed, and those that have replaced them.
     changed: Vec<String>,
 }
 
 impl Chat {
+    async fn filled(database: Database) -> Self {
+        Self::between(database, Pair::new("alice", "bob")).await
+    }
+
     /// Begins with three complete segments and their filters.
     #[tim_macros::boxed]
-    async fn filled(database: Database) -> Self {
+    async fn between(database: Database, pair: Pair) -> Self {
         let mut chat = Self {
             database,
-            pair: Pair::new("alice", "bob"),
+            epoch: EPOCH,
+            pair,
+            head: 0,
             texts: BTreeMap::new(),
             changed: Vec::new(),
         };
         chat.pair.befriend(&chat.database).await;
+        chat.head = state_of(&chat.database, &chat.pair).await.head.0;
         for _ in 0..4 {
             chat.say(195).await;
         }
@@ -68,18 +88,16 @@ impl Chat {
         chat
     }
 
-    async fn head(&self) -> u64 {
-        state_of(&self.database, &self.pair).await.head.0
-    }
-
     #[tim_macros::boxed]
-    async fn commit(&self, submissions: Vec<Submission>) -> Vec<Seq> {
+    async fn commit(&mut self, submissions: Vec<Submission>) -> Vec<Seq> {
         let version = state_of(&self.database, &self.pair).await.version.0;
-        stored(&append_one(&self.database, self.pair.batch(version, submissions)).await)
+        let positions = stored(&append_one(&self.database, self.pair.batch(version, submissions)).await);
+        self.head = positions.last().unwrap().0;
+        positions
     }
 
     async fn say(&mut self, count: u64) {
-        let head = self.head().await;
+        let head = self.head;
         let texts = Vec::from_iter((1..=count).map(|number| format!("<{}>", head + number)));
         let messages = Vec::from_iter(texts.iter().map(|text| self.pair.message(text.as_bytes())));
         let positions = self.commit(messages).await;
@@ -107,12 +125,12 @@ impl Chat {
     #[tim_macros::boxed]
     async fn skipped(&self, word: &str, visibility: &Visibility) -> Vec<u64> {
         let words = [word.to_owned()];
-        let head = self.head().await;
+        let head = self.head;
         let mut sieve = Sieve::new(Seq(head));
         let mut skipped = Vec::new();
         for first in segments(head) {
             if let Some(query) = sieve.query(&words, visibility, Seq(first)) {
-                let sifted = search_filter::sift(&self.database, EPOCH, &self.pair.id, query).await;
+                let sifted = search_filter::sift(&self.database, self.epoch, &self.pair.id, query).await;
                 sieve.add(sifted.unwrap());
             }
             skipped.extend(sieve.skip(Seq(first)).map(|_| first));
@@ -123,8 +141,8 @@ impl Chat {
     /// With `is_built`, every segment that lacks a word must also be skipped, unless it is partly trimmed.
     #[tim_macros::boxed]
     async fn check(&self, is_built: bool, context: &str) {
-        let head = self.head().await;
-        let trimmed = message::trimmed_up_to(&self.database, EPOCH, &self.pair.id)
+        let head = self.head;
+        let trimmed = message::trimmed_up_to(&self.database, self.epoch, &self.pair.id)
             .await
             .unwrap();
         let unchanged = self.texts.values().step_by(250);
@@ -224,7 +242,7 @@ async fn run(engine: Engine, seed: u64, steps: usize) {
         build_all(&database).await;
         chat.check(true, &context).await;
     }
-    let head = chat.head().await;
+    let head = chat.head;
     assert_ne!(filters_over(&fresh, 0, head).await, "0");
     erase_account(&database, chat.pair.id, &chat.pair.one).await;
     assert_eq!(filters_over(&fresh, 0, head).await, "0");
@@ -277,4 +295,97 @@ async fn damaged_or_partly_hidden_segment_is_scanned(engine: Engine) {
     fresh.sql("DELETE FROM tim_search_filter").await;
     build_all(&chat.database).await;
     assert_eq!(chat.skipped("absent", &Visibility::all()).await, [257, 1]);
+}
+
+async fn move_copies_rebuilt_and_emptied_filters(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let store = split.node().await;
+    store.features().raise(search_filter::LEVEL);
+    let [source, target] = ["d0", "d1"].map(|name| store.database(&database_name(name)).unwrap());
+    let pair = pairs(20)
+        .into_iter()
+        .find(|pair| placement::slot(&pair.id.0) >= HALF)
+        .unwrap();
+    let mut chat = Chat::between(source, pair).await;
+    chat.change(10, false).await;
+    split.copied(&store).await;
+    build_all(&chat.database).await;
+    chat.change(300, false).await;
+    split.finish(&store).await;
+
+    chat.database = target;
+    chat.epoch = Epoch(2);
+    assert_eq!(
+        split.source.sql("SELECT COUNT(*) FROM tim_search_filter").await,
+        "0"
+    );
+    assert_eq!(chat.skipped("absent", &Visibility::all()).await, [513, 1]);
+    build_all(&chat.database).await;
+    chat.check(true, "after the move").await;
+}
+
+async fn filters_follow_a_replayed_erasure_a_repair_and_a_key_rotation(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let mut chat = Chat::filled(fresh.newest_node().await).await;
+    let log = log_of(&chat.database, EPOCH, chat.pair.id).await.unwrap();
+    let lost = [ConversationWithdrawal {
+        conversation: chat.pair.id,
+        timestamp_ns: 0,
+        relations: None,
+        room: None,
+        members: Vec::new(),
+        erased: vec![(Seq(10), log[9].key)],
+        edited: Vec::new(),
+        reactions: Vec::new(),
+        unpinned: Vec::new(),
+        replicated: None,
+        actors: Vec::new(),
+    }];
+    withdrawals::replay_conversation(&chat.database, EPOCH, &lost)
+        .await
+        .unwrap();
+    assert_eq!(filters_over(&fresh, 10, 10).await, "0");
+
+    damage(&fresh, "message", "seq = 600").await;
+    repair(&chat.database, Options::default()).await;
+    assert_eq!(filters_over(&fresh, 600, 600).await, "0");
+    for seq in [10, 600] {
+        chat.changed.extend(chat.texts.remove(&seq));
+    }
+    damage(&fresh, "search_filter", "first_seq = 257").await;
+    repair(&chat.database, Options::default()).await;
+    build_all(&chat.database).await;
+
+    let (store, rotated) = fresh.raw_node();
+    rotation::extend_keys(&store, &crate::rotation::ring()).unwrap();
+    migration::prepare(&rotated).await.unwrap();
+    store.features().raise(search_filter::LEVEL);
+    assert_eq!(crate::rotation::rotate(&rotated).await, RotationStep::Done);
+    let with_key_of_message = "SELECT COUNT(*) FROM tim_search_filter f, tim_message m \
+        WHERE m.seq = 3 AND substr(f.sealed, 2, 4) = substr(m.sealed, 2, 4)";
+    assert_eq!(fresh.sql(with_key_of_message).await, "3");
+    chat.database = rotated;
+    chat.check(true, "after the rotation").await;
+}
+
+async fn erasure_of_a_room_empties_its_filters(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = &fresh.newest_node().await;
+    let (mut room, _) = room_with(database, 260).await;
+    build_all(database).await;
+    assert_eq!(filters_over(&fresh, 1, 1).await, "1");
+    room.ask(database, "alice", "bob", RoomOperation::Kick)
+        .await
+        .unwrap();
+    room.ask(database, "alice", "alice", RoomOperation::Cancel)
+        .await
+        .unwrap();
+    let mut step = RoomErasure::Continues(Seq(0));
+    while let RoomErasure::Continues(behind) = step {
+        step = erase::room_content(database, EPOCH, &room.conversation, behind, i64::MAX)
+            .await
+            .unwrap();
+    }
+    assert_eq!(step, RoomErasure::Done);
+    assert_eq!(filters_over(&fresh, 1, 1).await, "0");
 }

@@ -2,15 +2,18 @@
 
 use tim_store::backup::CheckPosition;
 use tim_store::repair::{self, Findings, Options};
-use tim_store::{Removal, erase};
+use tim_store::{Removal, erase, search_filter};
 
 use super::*;
+use crate::packing::say;
+use crate::search_filters::build_all;
 use crate::support::{Pair, state_of};
 
 on_every_engine!(
     backup_finds_each_kind_of_disagreement,
     conversation_that_is_being_removed_is_consistent,
     restore_rebuilds_lost_and_outdated_heads,
+    restore_keeps_only_the_search_filters_of_intact_heads,
 );
 
 /// Returns a cluster with one conversation of three entries.
@@ -117,5 +120,25 @@ async fn restore_rebuilds_lost_and_outdated_heads(engine: Engine) {
             (3, are_friends),
             "{damage}"
         );
+    }
+}
+
+async fn restore_keeps_only_the_search_filters_of_intact_heads(engine: Engine) {
+    let (source, store, pair) = with_chat(Engine::Sqlite).await;
+    store.features().raise(search_filter::LEVEL);
+    let database = store.database(&database_name("d0")).unwrap();
+    say(&database, &pair, 256).await;
+    build_all(&database).await;
+    // The damage accumulates, so the last backup has nothing else of the conversation.
+    for (damage, kept) in [
+        ("SELECT 1", "1"),
+        ("DELETE FROM tim_conversation", "0"),
+        ("DELETE FROM tim_message", "0"),
+    ] {
+        source.0[0].sql(damage).await;
+        let target = Databases::new(engine, 1).await;
+        Box::pin(target.restore_all(&target.even(), &dump(&store).await)).await;
+        let filters = target.0[0].sql("SELECT COUNT(*) FROM tim_search_filter").await;
+        assert_eq!(filters, kept, "{damage}");
     }
 }
