@@ -35,7 +35,7 @@ from benchmarks.repartition import repartition
 from benchmarks.results import RUN_SECONDS, RUNS
 from benchmarks.room import ENCODINGS, room
 from benchmarks.scale_out import scale_out
-from benchmarks.search import search
+from benchmarks.search import FORMS, search
 from benchmarks.small_move import small_move
 from benchmarks.soak import soak
 from benchmarks.syncs import PING_SECONDS, syncs
@@ -123,6 +123,7 @@ def add_node_parts(add: AddParser) -> None:
     add(history, "read pages of history", builds, database)
     part = add(search, "search a long history on PostgreSQL for a rare word, unpacked and packed", builds)
     part.add_argument("--messages", type=positive, default=1_000_000, help="in the account's four rooms")
+    part.add_argument("--forms", nargs="+", choices=FORMS, default=list(FORMS), help="of the history")
     part = add(declarations, "declare users and a room on PostgreSQL, and compare with tim bulk-import", builds)
     part.add_argument("--users", type=positive, default=10_000, help="that each run creates in both ways")
     part.add_argument("--members", type=positive, default=1_000, help="of the room")

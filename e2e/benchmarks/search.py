@@ -14,12 +14,11 @@ from .aged_site import EARLY_NOTICES
 from .client import Session
 from .deployment import Shape, in_parallel
 from .results import Rows
-from .seed import PASSWORD, Accounts
+from .seed import LANES, PASSWORD, Accounts
 from .servers import Server, local_clusters, repeat_on
 from .support import Figures
 
 SEARCHER = Accounts("searcher", 1)
-# Each room is imported in order, and the rooms at the same time.
 ROOMS = 4
 # Drawing a line takes longer than importing it, so the lines repeat. No segment has one twice.
 LINES = 20_011
@@ -27,6 +26,7 @@ RARE_WORD = "tenatoseria"
 MATCHES_PER_ROOM = 2
 ROWS: Figures = {"search": {"requests_per_minute": 0}}
 BLOCKS: Figures = ROWS | {"storage": {"pack_after_days": 1}}
+FORMS = {"unpacked": ROWS, "packed": BLOCKS}
 SEGMENT = 256
 
 
@@ -43,7 +43,13 @@ def messages(room: int, count: int, lines: list[str]) -> Iterator[Figures]:
 def fill(server: Server, lines: list[str]) -> None:
     server.seed(SEARCHER.records(), (SEARCHER.room(f"room{room}", 0) for room in range(ROOMS)))
     count = server.options.messages // ROOMS
-    in_parallel(lambda room: send(server, messages(room, count, lines)), range(ROOMS))
+
+    def import_rooms(lane: int) -> None:
+        for room in range(lane, ROOMS, LANES):
+            send(server, messages(room, count, lines))
+
+    # A node refuses a batch while too many others run.
+    in_parallel(import_rooms, range(LANES))
     server.databases[0].sql(EARLY_NOTICES)
 
 
@@ -80,6 +86,7 @@ def search(options: argparse.Namespace, root: Path) -> None:
     lines = [chat_text.line(str(number)) for number in range(LINES)]
     with local_clusters(options, root, Shape(1, 1, config=ROWS), counts_statements=False) as servers:
         in_parallel(partial(fill, lines=lines), servers)
-        for form, config in (("unpacked", ROWS), ("packed", BLOCKS)):
-            in_parallel(partial(run_jobs, config=config), servers)
-            repeat_on(servers, partial(measure, form=form))
+        for form, config in FORMS.items():
+            if form in options.forms:
+                in_parallel(partial(run_jobs, config=config), servers)
+                repeat_on(servers, partial(measure, form=form))
