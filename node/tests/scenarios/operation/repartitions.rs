@@ -178,7 +178,7 @@ async fn full_running_split_survives_recovery_of_the_quorum() {
 #[tokio::test]
 #[ignore = "starts processes"]
 async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
-    const CREATE: &str = "CREATE TABLE tim_reaction (slot INT)";
+    const CREATE: &str = "CREATE TABLE tim_sticker (slot INT)";
     let server = Server::start(Kind::Postgres).unwrap();
     let source = server.create_database().unwrap();
     let cluster = TestCluster::prepare(1, &["d0", "d1"]);
@@ -202,7 +202,7 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
             .as_deref(),
         Some("TIM-R111")
     );
-    server.sql_in(&source, "DROP TABLE tim_reaction").unwrap();
+    server.sql_in(&source, "DROP TABLE tim_sticker").unwrap();
 
     start_endless_split(&mut control).await;
     server.sql_in(&source, CREATE).unwrap();
@@ -210,7 +210,7 @@ async fn unknown_table_refuses_a_new_split_and_rolls_back_a_running_one() {
     let cause = failed.cause.unwrap();
     assert_eq!(cause.code, "TIM-R111");
     assert!(
-        cause.detail.starts_with("database d0 has table tim_reaction"),
+        cause.detail.starts_with("database d0 has table tim_sticker"),
         "{}",
         cause.detail
     );

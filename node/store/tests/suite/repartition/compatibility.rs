@@ -21,9 +21,9 @@ on_every_engine!(
 /// Additions that a newer version could make: the statement, how to revert it, and how the error names it.
 const ADDITIONS: [(&str, &str, &str); 4] = [
     (
-        "CREATE TABLE tim_reaction (slot INT NOT NULL, version BIGINT NOT NULL)",
-        "DROP TABLE tim_reaction",
-        "table tim_reaction",
+        "CREATE TABLE tim_sticker (slot INT NOT NULL, version BIGINT NOT NULL)",
+        "DROP TABLE tim_sticker",
+        "table tim_sticker",
     ),
     (
         "ALTER TABLE tim_trimmed ADD COLUMN reason BIGINT NOT NULL DEFAULT 0",
