@@ -67,11 +67,11 @@ pub const STEPS: &[Step] = &[
         },
     },
     // For pages of bans and invitations. It begins with `standing`, so that no search for one member can use
-    // it. No query depends on it, and every release can write to it.
+    // it. No query depends on it and older releases ignore it, so it waits for no newer level.
     Step {
         name: "o0005_index_standings",
         table: "tim_room_member",
-        level: FeatureLevel::FLOOR,
+        level: FeatureLevel(3),
         change: Change::Index {
             name: "tim_room_member_standing",
             columns: "standing, slot, conversation, account",
