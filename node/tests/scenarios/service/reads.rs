@@ -8,6 +8,7 @@ use crate::support::raw::Raw;
 use crate::support::{TestCluster, eventually};
 use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering};
 use tim_config::Reach;
 use tim_core::conversation::{Declaration, RoomOperation, RoomProfile, SentMessages};
 use tim_core::id::{AccountId, RoomId};
@@ -129,6 +130,15 @@ async fn page_of_a_tenants_accounts_does_not_look_up_the_whole_list() {
     assert!(rows <= 50, "{rows} rows");
 }
 
+/// [`with_rows`] for a read that no cache makes cheaper. The node's jobs may add rows to any one attempt.
+async fn with_fewest_rows<F: Future>(service: &Service, read: impl Fn() -> F) -> (F::Output, u64) {
+    let mut attempts = Vec::new();
+    for _ in 0..5 {
+        attempts.push(with_rows(service, Box::pin(read())).await);
+    }
+    attempts.into_iter().min_by_key(|(_, rows)| *rows).unwrap()
+}
+
 fn statements(service: &Service) -> u64 {
     let store = service.runtime.databases.store();
     store.database(&store.databases()[0]).unwrap().statements_sent()
@@ -177,12 +187,12 @@ async fn check_of_contact_costs_the_shorter_list_in_both_directions() {
         (&stranger, &support, false),
         (&support, &stranger, false),
     ] {
-        let asked = service
-            .access
-            .accounts_for(&from.account, vec![to.account.clone()]);
-        let (known, rows) = with_rows(&service, asked).await;
+        let access = &service.access;
+        let ask = || access.accounts_for(&from.account, vec![to.account.clone()]);
+        let (known, rows) = with_fewest_rows(&service, ask).await;
         assert_eq!(known.unwrap().len(), usize::from(is_known));
-        assert!(rows <= 200, "{rows} rows for a profile");
+        // The first 32 rows of the long list, the short one, and a fence for each read.
+        assert!(rows <= 100, "{rows} rows for a profile");
     }
     for (from, to, is_known) in [
         (&support, &stranger, false),
@@ -195,6 +205,52 @@ async fn check_of_contact_costs_the_shorter_list_in_both_directions() {
     }
 }
 
+/// Returns a room's list, sorted, and checks what each page costs.
+async fn all_pages(service: &Service, room: &RoomId, list: RoomList<'_>, limit: usize) -> Vec<AccountId> {
+    let mut found = Vec::new();
+    let mut after: Option<AccountId> = None;
+    loop {
+        let read = || {
+            service
+                .access
+                .room_list_page(room, list, None, after.clone(), limit)
+        };
+        let (page, rows) = with_fewest_rows(service, read).await;
+        assert!(rows <= 200, "{rows} rows");
+        let page = page.unwrap();
+        assert!(page.accounts.len() == limit || page.next.is_none(), "{page:?}");
+        found.extend(page.accounts);
+        after = page.next;
+        if after.is_none() {
+            found.sort();
+            return found;
+        }
+    }
+}
+
+#[tim_macros::scenario]
+async fn pages_of_bans_also_have_those_who_have_blocked_the_room() {
+    let (service, _node) = start_with(|_| {}).await;
+    let founder = user(&service, "founder").await;
+    let room = create_room(&service, &founder).await;
+    let mut banned = Vec::new();
+    for number in 0..9 {
+        let member = user(&service, &format!("user{number}")).await;
+        let join = membership(&room, RoomOperation::Join, None);
+        service.send_path.submit(&member, join).await.unwrap();
+        if number % 2 == 0 {
+            let block = membership(&room, RoomOperation::Block, None);
+            service.send_path.submit(&member, block).await.unwrap();
+        }
+        if number < 7 {
+            let ban = membership(&room, RoomOperation::Ban, Some(&member));
+            service.send_path.submit(&founder, ban).await.unwrap();
+            banned.push(member.account.clone());
+        }
+    }
+    assert_eq!(all_pages(&service, &room, RoomList::Banned, 2).await, banned);
+}
+
 #[tim_macros::scenario]
 async fn pages_of_a_room_cost_their_length_and_its_export_has_every_member() {
     let (service, _node) = start_with(|_| {}).await;
@@ -203,24 +259,8 @@ async fn pages_of_a_room_cost_their_length_and_its_export_has_every_member() {
         members.push(user(&service, &format!("user{number}")).await.account);
     }
     let room = declare(&service, "large", members.clone()).await;
-    let mut found = Vec::new();
-    let mut after = None;
-    loop {
-        let page = service
-            .access
-            .room_list_page(&room, RoomList::Members, None, after, 100);
-        let (page, rows) = with_rows(&service, page).await;
-        assert!(rows <= 200, "{rows} rows");
-        let page = page.unwrap();
-        found.extend(page.accounts);
-        after = page.next;
-        if after.is_none() {
-            break;
-        }
-    }
-    found.sort();
     members.sort();
-    assert_eq!(found, members);
+    assert_eq!(all_pages(&service, &room, RoomList::Members, 100).await, members);
     let lines = export(&service).await;
     let records = Vec::from_iter(lines.lines().filter(|line| line.contains(r#""type":"member""#)));
     assert_eq!((records.len(), BTreeSet::from_iter(&records).len()), (300, 300));
@@ -271,12 +311,14 @@ async fn export_and_deletion_handle_many_short_conversations_per_statement() {
     deletion::begin(&service.accounts, &alice.account, SentMessages::Erased)
         .await
         .unwrap();
+    // Each poll of the test is a statement, and a busy machine needs more of them.
+    let polls = AtomicU64::new(0);
     eventually("the deletion", async || {
+        polls.fetch_add(1, Ordering::Relaxed);
         deletion::list(&service.runtime).await.unwrap().is_empty()
     })
     .await;
-    // This includes the node's polls and those of the test.
-    let sent = statements(&service) - before;
+    let sent = statements(&service) - before - polls.into_inner();
     assert!(sent <= 20 * conversations, "{sent} statements for the deletion");
     assert!(!export(&service).await.contains("by Alice"));
 }
