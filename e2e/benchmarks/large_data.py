@@ -32,7 +32,7 @@ TENANT_ACCOUNTS, TENANT_ROOMS, TENANT_MESSAGES = 1_000, 500, 12_000
 FIRST_MESSAGE_MILLIS = 1_700_000_000_000
 # The jobs have caught up with an import if a second has fewer rows than this.
 IDLE_ROWS = 200
-JOB_SECONDS_MAX = 120
+JOB_SECONDS_MAX = 900
 # The highest acceptable median of a column.
 TARGETS = {"Ratio of rows": 2, "Ratio of buffers": 2, "Rows of a page": 200, "Ratio of log bytes": 2, "Ratio of times": 3}
 

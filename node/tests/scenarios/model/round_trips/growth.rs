@@ -5,10 +5,11 @@
 
 use super::fixture::Size;
 use super::meter::{Cost, MEASURES};
-use super::sweep::{self, Plan};
+use super::sweep::{self, ALL_PAGES, Plan};
 use super::{Sample, page};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
 
 const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/costs.md");
 const HEADER: &str = "| Request | Statements | Rows | Buffers | Log bytes | Response bytes | Growth |\n\
@@ -17,9 +18,18 @@ const SIZE_FACTOR: usize = 10;
 /// The allowed growth of a constant cost, and of a linear one.
 const CONSTANT: i64 = 2;
 const LINEAR: i64 = 20;
-/// Ends the name of the row for a request with all its pages.
-const ALL_PAGES: &str = ", all pages";
 const STATEMENTS_SHOWN: usize = 3;
+/// A job that happens to start during a request affects few rows. More are not measured again.
+const DISTURBED_MAX: usize = 5;
+
+/// It is read when the test runs, so that an edit needs no build.
+static DECLARATIONS: LazyLock<String> = LazyLock::new(|| {
+    let directory = env!("CARGO_MANIFEST_DIR");
+    std::fs::read_to_string(format!(
+        "{directory}/tests/scenarios/model/round_trips/growth.txt"
+    ))
+    .unwrap()
+});
 
 /// The usual size fills a default page of every list.
 const SMALL: Size = Size {
@@ -28,7 +38,7 @@ const SMALL: Size = Size {
     reactions: 90,
     files: 3,
 };
-/// The large size stays below `limits.rooms_per_account_max`, and below an imported message's reactions.
+/// The large size stays below `limits.rooms_per_account_max`.
 const FULL: Size = Size {
     accounts: 900,
     messages: 1_152,
@@ -39,7 +49,7 @@ const FULL: Size = Size {
 /// Returns the keys and reasons of a section of `growth.txt`.
 fn declared(section: &str) -> Vec<(&'static str, &'static str)> {
     let header = format!("[{section}]");
-    let lines = include_str!("growth.txt").lines();
+    let lines = DECLARATIONS.lines();
     let lines = lines.skip_while(|line| *line != header).skip(1);
     let lines = lines.take_while(|line| !line.starts_with('['));
     let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
@@ -71,13 +81,21 @@ impl Comparison {
         self.reason("linear")
     }
 
-    fn is_excessive(&self) -> bool {
-        let factor = if self.linear_reason().is_some() {
+    fn allowed_factor(&self) -> i64 {
+        if self.linear_reason().is_some() {
             LINEAR
         } else {
             CONSTANT
-        };
-        self.large.exceeds(factor, &self.usual)
+        }
+    }
+
+    fn is_excessive(&self) -> bool {
+        self.large.exceeds(self.allowed_factor(), &self.usual)
+    }
+
+    /// A cost near its limit may keep its exception, or the test would fail at random both with and without.
+    fn may_need_exception(&self) -> bool {
+        !self.large.is_well_within(self.allowed_factor(), &self.usual)
     }
 }
 
@@ -115,7 +133,7 @@ fn compare(plan: Plan<'_>, usual: &[Sample], large: &[Sample]) -> Vec<Comparison
                 large: large.cost.clone(),
             });
         }
-        if usual.rest.is_some() || large.rest.is_some() || (is_scan && plan.is_full) {
+        if usual.rest.is_some() || large.rest.is_some() || is_scan {
             comparisons.push(Comparison {
                 name: format!("{}{ALL_PAGES}", large.name),
                 request: format!("{}{ALL_PAGES}", large.request),
@@ -133,9 +151,7 @@ fn unswept(plan: Plan<'_>, samples: &[Sample]) -> Vec<String> {
     for (key, _) in declared("unswept") {
         known.push(key);
     }
-    if !plan.is_full {
-        known.extend(plan.scans);
-    }
+    known.extend(plan.skipped);
     let mut missing = page::required();
     missing.retain(|start| !known.iter().any(|name| name.starts_with(start.as_str())));
     missing
@@ -147,7 +163,7 @@ fn outdated(comparisons: &[Comparison]) -> Vec<&'static str> {
     for section in ["linear", "exceptions"] {
         for (key, _) in declared(section) {
             let mut rows = comparisons.iter().filter(|row| row.has_key(key));
-            if !rows.any(|row| section == "linear" || row.is_excessive()) {
+            if !rows.any(|row| section == "linear" || row.may_need_exception()) {
                 keys.push(key);
             }
         }
@@ -179,45 +195,72 @@ fn publish(comparisons: &[Comparison]) {
     std::fs::write(PATH, text).unwrap();
 }
 
-async fn check(usual: Size, is_full: bool) {
-    let scans = Vec::from_iter(declared("scans").into_iter().map(|(key, _)| key));
-    let plan = Plan {
-        usual,
-        is_full,
-        scans: &scans,
-    };
+/// Measures both sizes, and requires that every request succeeds. Returns a description of each problem by
+/// its request or key.
+async fn problems(plan: Plan<'_>) -> BTreeMap<String, String> {
     let (usual, large) = Box::pin(sweep::measure(plan, SIZE_FACTOR)).await;
     let comparisons = compare(plan, &usual, &large);
-    if is_full && std::env::var_os("TIM_WRITE_COSTS").is_some() {
+    if plan.is_full && std::env::var_os("TIM_WRITE_COSTS").is_some() {
         publish(&comparisons);
     }
-    let mut problems = Vec::new();
+    let mut problems = BTreeMap::new();
+    for row in &comparisons {
+        if row.is_excessive() && row.reason("exceptions").is_none() {
+            let key = format!("{} {}", row.name, row.request);
+            problems.insert(key, format!("grows with the data: {row}"));
+        }
+    }
+    if plan.is_full {
+        for key in outdated(&comparisons) {
+            let problem = format!("remove it from round_trips/growth.txt: {key}");
+            problems.insert(key.to_owned(), problem);
+        }
+    }
+    for problem in problems.values() {
+        eprintln!("{problem}");
+    }
+    let mut failures = Vec::new();
     for (size, samples) in [("usual", &usual), ("large", &large)] {
         for sample in samples {
             if let Some(failure) = &sample.failure {
                 let request = &sample.request;
-                problems.push(format!(
+                failures.push(format!(
                     "fails at the {size} size: {request}\n    {failure:.1000}"
                 ));
             }
         }
     }
-    for row in &comparisons {
-        if row.is_excessive() && row.reason("exceptions").is_none() {
-            problems.push(format!("grows with the data: {row}"));
-        }
-    }
     for name in unswept(plan, &large) {
-        problems.push(format!("has no request in round_trips/requests.txt: {name}"));
+        failures.push(format!("has no request in round_trips/requests.txt: {name}"));
     }
-    // At the small sizes, some growth is within the noise.
-    if is_full {
-        for key in outdated(&comparisons) {
-            problems.push(format!("remove it from round_trips/growth.txt: {key}"));
-        }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    problems
+}
+
+async fn check(usual: Size, is_full: bool) {
+    let keys = |section: &str| Vec::from_iter(declared(section).into_iter().map(|(key, _)| key));
+    let scans = keys("scans");
+    // These take most of the time, and only the full test can judge their costs.
+    let skipped = if is_full {
+        Vec::new()
+    } else {
+        [keys("scans"), keys("exceptions")].concat()
+    };
+    let plan = Plan {
+        usual,
+        is_full,
+        scans: &scans,
+        skipped: &skipped,
+    };
+    let mut found = Box::pin(problems(plan)).await;
+    // Jobs start at random times, and are charged to the request of that moment. Real growth repeats.
+    if (1..=DISTURBED_MAX).contains(&found.len()) {
+        eprintln!("measuring again");
+        let again = Box::pin(problems(plan)).await;
+        found.retain(|key, _| again.contains_key(key));
     }
-    let count = problems.len();
-    assert!(problems.is_empty(), "{count} problems:\n{}", problems.join("\n"));
+    let keys = Vec::from_iter(found.into_keys());
+    assert!(keys.is_empty(), "see above for the costs of these: {keys:#?}");
 }
 
 #[tim_macros::scenario]

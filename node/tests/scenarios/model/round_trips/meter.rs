@@ -50,6 +50,12 @@ impl Cost {
         measures.any(|((count, base), (_, noise))| count > factor * base + noise)
     }
 
+    /// Whether every measure is so far from [exceeding](Self::exceeds) that no other run would.
+    pub(super) fn is_well_within(&self, factor: i64, base: &Self) -> bool {
+        let mut measures = self.counts.into_iter().zip(base.counts).zip(MEASURES);
+        measures.all(|((count, base), (_, noise))| 3 * count <= 2 * (factor * base + noise))
+    }
+
     /// Returns the statements with their buffers, the most expensive first.
     pub(super) fn statements(&self) -> Vec<(&String, &i64)> {
         let mut statements = Vec::from_iter(&self.statements);

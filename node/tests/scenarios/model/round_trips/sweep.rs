@@ -31,14 +31,29 @@ const JOB_POLLS_MAX: usize = 240;
 /// Covers the work that a login or a logout defers.
 const PAUSE_SECONDS: usize = 15;
 const PAGES_MAX: usize = 5_000;
+/// A node caches a position only if it is confirmed when a login reads it.
+const WARMING_LOGINS: usize = 3;
+/// Ends the name of the row for a request with all its pages.
+pub(super) const ALL_PAGES: &str = ", all pages";
 
 #[derive(Clone, Copy)]
 pub(super) struct Plan<'a> {
     pub(super) usual: Size,
-    /// Whether the scans are followed to their end, and the large account and room are deleted.
+    /// Whether the large account and room are deleted.
     pub(super) is_full: bool,
     /// The names of the scans.
     pub(super) scans: &'a [&'a str],
+    /// The keys of `growth.txt` that are not measured.
+    pub(super) skipped: &'a [&'a str],
+}
+
+impl Plan<'_> {
+    /// `suffix` is empty for the line itself, or [`ALL_PAGES`].
+    fn skips(self, line: &Line, suffix: &str) -> bool {
+        let name = format!("{}{suffix}", page::name(line));
+        let request = format!("{} {}{suffix}", line.actor, line.request);
+        self.skipped.iter().any(|key| *key == name || *key == request)
+    }
 }
 
 /// Returns the samples at the usual size and at `factor` times that, in the same order.
@@ -65,6 +80,8 @@ async fn measure_at(
     let cluster = TestCluster::prepare(1, &["d0"]).with_attachments("");
     let mut subject = Box::pin(Subject::start(cluster, relay, &relay.dsn(&database), push)).await;
     Box::pin(fixture::fill(&mut subject, size)).await;
+    // Some jobs, such as that of the search filters, run at a start and then only hourly.
+    Box::pin(subject.cluster.restart(0)).await;
     server.sql_in(&database, "VACUUM ANALYZE").unwrap();
     let mut meter = Box::pin(Meter::start(relay)).await;
     Box::pin(await_jobs(&subject)).await;
@@ -78,10 +95,21 @@ async fn measure_at(
     Box::pin(subject.warm_up()).await;
     // The first message makes a room's home load its members.
     subject.app.run(section("sends"), &Values::new()).await;
-    subject.app.run(section("warm"), &Values::new()).await;
     pause(&mut subject).await;
-    let tables = ["sends", "large", "requests"].into_iter().flat_map(section);
-    for line in tables.chain(super::probes()).chain(section("last")) {
+    // Earlier probes add conversations, and the next reader of the list would pay for loading it again.
+    let mut early = super::probes();
+    let reads_list = |line: &Line| line.request == "GET:/accounts/$me/blocked-accounts";
+    let position = early.iter().position(reads_list).unwrap();
+    let late = early.split_off(position);
+    let first = Vec::from_iter(["sends", "large", "requests"].into_iter().flat_map(section));
+    for lines in [first, early, late] {
+        subject.app.run(section("warm"), &Values::new()).await;
+        pause(&mut subject).await;
+        for line in lines {
+            Box::pin(send(&mut subject, plan, &line)).await;
+        }
+    }
+    for line in section("last") {
         Box::pin(send(&mut subject, plan, &line)).await;
     }
     pause(&mut subject).await;
@@ -133,10 +161,12 @@ async fn logins(subject: &mut Subject<'_>) {
         domain: Some(DOMAIN.to_owned()),
         ..messenger_auth("me", Some("tablet"))
     };
-    let (mut client, _) = Box::pin(exchange::log_in(port, &phone)).await;
-    client.call(request(op::CONVERSATIONS)).await;
-    client.close().await;
-    pause(subject).await;
+    for _ in 0..WARMING_LOGINS {
+        let (mut client, _) = Box::pin(exchange::log_in(port, &phone)).await;
+        client.call(request(op::CONVERSATIONS)).await;
+        client.close().await;
+        pause(subject).await;
+    }
     for (device, auth) in [("known", phone), ("new", tablet)] {
         let sync = Box::pin(async {
             let (mut client, _) = Box::pin(exchange::log_in(port, &auth)).await;
@@ -154,15 +184,16 @@ async fn logins(subject: &mut Subject<'_>) {
 
 /// Measures a line, and separately its later pages.
 async fn send(subject: &mut Subject<'_>, plan: Plan<'_>, line: &Line) {
-    let name = page::name(line);
-    let is_too_slow = !plan.is_full && plan.scans.contains(&name.as_str());
-    let first = subject.line(line, name).await;
+    if plan.skips(line, "") {
+        return;
+    }
+    let first = subject.line(line, page::name(line)).await;
     let (sample, earlier) = subject.samples.split_last().unwrap();
     let is_repeat = earlier.iter().any(|other| other.request == sample.request);
     // Each of these pages would repeat the whole token, so requests.txt pages the list with short ones.
     let has_whole_tokens = line.request.ends_with("conversations {}");
     // A request without a session has the same later pages as one with a session.
-    if !is_too_slow && !is_repeat && !has_whole_tokens && line.actor != "fetch" {
+    if !plan.skips(line, ALL_PAGES) && !is_repeat && !has_whole_tokens && line.actor != "fetch" {
         Box::pin(follow(subject, line, first)).await;
     }
 }
