@@ -95,16 +95,11 @@ pub(crate) fn decode(
     pseudonym: &RowKey,
     sealed: Sealed,
 ) -> Result<Option<UnlistedReaction>, StoreError> {
-    if sealed.is_empty() {
+    let fields: Option<(Seq, AccountId, Reaction, Option<Seq>, CountedAs)> =
+        database.decrypt(place(&REACTION, &[&conversation, pseudonym]), sealed)?;
+    let Some((message, account, mut reaction, entry, counted_as)) = fields else {
         return Ok(None);
-    }
-    let (message, account, mut reaction, entry, counted_as): (
-        Seq,
-        AccountId,
-        Reaction,
-        Option<Seq>,
-        CountedAs,
-    ) = database.decrypt(place(&REACTION, &[&conversation, pseudonym]), sealed)?;
+    };
     if message != seq {
         return Err(database.corrupt(&REACTION, "the value belongs to another message"));
     }
@@ -123,13 +118,11 @@ fn encode(
     (account, new): &Change,
 ) -> Result<entity::Reaction, StoreError> {
     let pseudonym = database.keys().pseudonym(&row.conversation, account);
-    let sealed = match new {
-        Some((reaction, counted_as)) => {
-            let fields = (row.seq, account, reaction, reaction.seq, counted_as);
-            database.encrypt(place(&REACTION, &[&row.conversation, &pseudonym]), &fields)?
-        }
-        None => Sealed::new(),
-    };
+    // An emptied row is encrypted too. Backups and repartitions would take an empty value for damage.
+    let fields = new
+        .as_ref()
+        .map(|(reaction, counted_as)| (row.seq, account, reaction, reaction.seq, counted_as));
+    let sealed = database.encrypt(place(&REACTION, &[&row.conversation, &pseudonym]), &fields)?;
     Ok(entity::Reaction {
         slot: RowSlot(row.slot),
         conversation: KeyedId(row.conversation),
@@ -258,24 +251,30 @@ pub(super) async fn write(
             continue;
         }
         for change in unlist(&transaction.database, row, limits_lists) {
-            changed.push(encode(&transaction.database, row, &change)?);
+            // Where a repartition prevents deletions, an empty row stays until retention removes it.
+            let is_deleted = change.1.is_none() && transaction.may_delete(row.slot);
+            changed.push((encode(&transaction.database, row, &change)?, is_deleted));
         }
     }
     if changed.is_empty() {
         return Ok(());
     }
+    let mut deleted = Vec::new();
+    let mut updated = Vec::new();
     // A reaction that seems new may have an emptied row, whose version the new one must exceed.
-    for chunk in changed.chunks_mut(MAX_PIECE_ROWS) {
-        let keys = Vec::from_iter(chunk.iter().map(entity::Reaction::key));
+    for chunk in changed.chunks(MAX_PIECE_ROWS) {
+        let keys = Vec::from_iter(chunk.iter().map(|(row, _)| row.key()));
         let stored = transaction.find_all::<entity::Reaction>(&keys).await?;
-        for row in chunk {
+        for (row, is_deleted) in chunk {
+            let mut row = row.clone();
             row.version = stored.get(&row.key()).map_or(0, |old| old.version);
+            if *is_deleted {
+                deleted.push(row);
+            } else {
+                updated.push(row);
+            }
         }
     }
-    // Where a repartition prevents deletions, an empty row stays until retention removes it.
-    let (deleted, updated): (Vec<_>, Vec<_>) = changed
-        .into_iter()
-        .partition(|row| row.sealed.is_empty() && transaction.may_delete(row.slot.0));
     transaction.delete_all(deleted).await?;
     transaction.update(updated).await
 }
