@@ -18,8 +18,8 @@ use crate::sql::transaction::Transaction;
 use crate::tables::annotation::{self, AnnotationRow};
 use crate::tables::{message, segment};
 
-/// The edits and reactions that one query reads in order to erase them.
-const EDITS_PER_QUERY: usize = 16;
+/// The edits and reactions that one query reads in order to erase them. It leaves out large contents.
+const EDITS_PER_QUERY: usize = 128;
 
 /// The edit of a large message, which is read again to merge the two.
 struct LargeEdit {
