@@ -6,7 +6,7 @@ use crate::support::datacenters::{Deployment, EAST, WEST};
 use crate::support::federation::test_peer::TestPeer;
 use crate::support::federation::users::{Master, join};
 use crate::support::federation::{ALPHA, Federation};
-use crate::support::rewind::Snapshot;
+use crate::support::rewind::{Snapshot, await_writers};
 use crate::support::{TestCluster, sqlite};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -155,6 +155,9 @@ impl World {
     /// Makes the database look like a promoted standby. Like [`Self::execute`], it uses another thread.
     pub(super) async fn rewind(&self) {
         let file = self.file();
+        // The node dates the database when it lists itself, which may follow its readiness. A rewind to an
+        // undated copy would wait for an administrator.
+        await_writers(&file, 1).await;
         let runtime = tokio::runtime::Handle::current();
         let promote = move || runtime.block_on(async { Snapshot::take(&file).await.promote().await });
         tokio::task::spawn_blocking(promote).await.unwrap();
