@@ -23,12 +23,14 @@ const PARSERS: [&str; 13] = [
 ];
 
 /// The texts that refer to no account, as (file, code).
-const EXEMPT: [(&str, &str); 4] = [
+const EXEMPT: [(&str, &str); 5] = [
     // They are read from a response.
     ("identifiers.rs", "AccountId::new(text)"),
     ("identifiers.rs", "RoomId::new(text)"),
     // The ID of an account to create. No tenant reaches the route.
     ("import.rs", "operations::account(\"account\", &id)"),
+    // A position in a room's list, whose accounts are then confined to the tenant.
+    ("rooms.rs", "cursor.is_empty()).map(AccountId::new)"),
     // A position in a list. No tenant reaches the route.
     ("sessions.rs", "operations::account(\"cursor\", &after)"),
 ];

@@ -85,6 +85,7 @@ pub use reads::Gaps;
 pub use remote_storage::{Consumer, RemoteStorage, RemoteUsage, Reservation};
 pub use roster::Acquaintance;
 pub use row_copies::RowCopies;
+pub use undelivered::SearchContext;
 pub use volume::VOLUME_EXTENSIONS;
 pub use waiting::Waiting;
 

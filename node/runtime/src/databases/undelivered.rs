@@ -10,13 +10,15 @@
 use super::Databases;
 use super::inbox::ListLoad;
 use super::reads::notify;
-use crate::Runtime;
+use crate::change_feed::Changes;
 use crate::conversation_cache::{Known, LONG_LIST_MIN};
+use crate::metrics::Metrics;
 use crate::session::Requester;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
+use tim_catalogue::Report;
 use tim_core::conversation::Windows;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, DeviceClass, Epoch, Seq};
 use tim_core::placement;
@@ -24,7 +26,8 @@ use tim_core::session::{Event, Position, Session};
 use tim_core::slots::Slots;
 use tim_store::roster::{self, AccountList, Listed};
 use tim_store::{
-    Admitted, ClassEntry, CursorAdvance, Database, PositionQuery, Priority, StoreError, heads, load,
+    Admitted, ClassEntry, CursorAdvance, Database, InboxList, PositionQuery, Priority, StoreError, heads,
+    load,
 };
 
 /// Searches that run at once per database.
@@ -49,6 +52,18 @@ pub(super) const CAUGHT_UP_CACHE_BYTES_MAX: u64 = 96 << 20;
 /// The cause of a search that a client waits for. Only these use the caches, because the others look for what
 /// the journals cannot tell.
 const LOGIN: &str = "login";
+
+/// What a search needs from the runtime, which depends on the databases.
+pub trait SearchContext: Send + Sync {
+    /// Returns the node's metrics.
+    fn metrics(&self) -> &Metrics;
+
+    /// Returns an account's list. A long one is read only if it has changed.
+    fn list_of<'a>(&'a self, account: &'a AccountId) -> BoxFuture<'a, Result<Arc<InboxList>, Report>>;
+
+    /// Learns of every commit so far in the databases of a list's conversations.
+    fn changes_of<'a>(&'a self, list: &AccountList) -> BoxFuture<'a, Changes<'a>>;
+}
 
 /// A session's queued search for undelivered messages.
 #[derive(Debug)]
@@ -194,7 +209,7 @@ impl Databases {
         class: DeviceClass,
         all: bool,
         state: &Session,
-        runtime: &Arc<Runtime>,
+        context: &Arc<impl SearchContext + 'static>,
     ) {
         let (name, epoch) = self.place(account.as_bytes());
         let queues = self.queues(&name);
@@ -216,13 +231,14 @@ impl Databases {
             scope,
             cause,
         };
-        let runtime = Arc::clone(runtime);
+        let context = Arc::clone(context);
+        let databases = Arc::clone(self);
         queue.add(job, gather, SEARCHES_AT_ONCE, move |jobs| {
-            let runtime = Arc::clone(&runtime);
+            let context = Arc::clone(&context);
+            let databases = Arc::clone(&databases);
             let name = name.clone();
             async move {
-                let databases = &runtime.databases;
-                let batch = priority.scope(databases.undelivered(&runtime, &name, priority, jobs));
+                let batch = priority.scope(databases.undelivered(&*context, &name, priority, jobs));
                 databases.registry.watch_batch("offlineMessages", batch).await;
             }
         });
@@ -232,7 +248,7 @@ impl Databases {
     #[crate::boxed]
     async fn undelivered(
         &self,
-        runtime: &Runtime,
+        context: &dyn SearchContext,
         name: &DatabaseName,
         priority: Priority,
         mut jobs: Vec<UndeliveredJob>,
@@ -257,7 +273,7 @@ impl Databases {
             match result {
                 Ok(Some(lists)) => {
                     let group = jobs.drain(..count).collect();
-                    self.search_lists(runtime, name, priority, group, lists).await;
+                    self.search_lists(context, name, priority, group, lists).await;
                 }
                 Ok(None) => count = count.div_ceil(4),
                 Err(_) => break,
@@ -267,21 +283,21 @@ impl Databases {
             notify(&job.session.mailbox, Event::UndeliveredFailed);
         }
         for mut job in of_long_lists {
-            let Ok((list, _)) = runtime.current_list(&job.account).await else {
+            let Ok(list) = context.list_of(&job.account).await else {
                 notify(&job.session.mailbox, Event::UndeliveredFailed);
                 continue;
             };
             // The list is cached already, so the session's sync need not wait.
             job.list = None;
             let lists = vec![Ok(list.unpack())];
-            self.search_lists(runtime, name, priority, vec![job], lists).await;
+            self.search_lists(context, name, priority, vec![job], lists).await;
         }
     }
 
     /// Returns the cached positions that a search may use.
     async fn cached_positions<'a>(
         &self,
-        runtime: &'a Runtime,
+        context: &'a dyn SearchContext,
         job: &UndeliveredJob,
         list: &AccountList,
     ) -> Known<'a, Found> {
@@ -289,14 +305,14 @@ impl Databases {
         if job.cause != LOGIN || count < LONG_LIST_MIN {
             return Known::default();
         }
-        let changes = runtime.changes_now(list.conversations.iter().map(|listed| &listed.conversation.0[..]));
+        let changes = context.changes_of(list);
         self.caught_up.open(changes.await, &job.account, job.class, count)
     }
 
     #[crate::boxed]
     async fn search_lists(
         &self,
-        runtime: &Runtime,
+        context: &dyn SearchContext,
         name: &DatabaseName,
         priority: Priority,
         mut jobs: Vec<UndeliveredJob>,
@@ -317,7 +333,7 @@ impl Databases {
                 notify(&job.session.mailbox, Event::UndeliveredFailed);
                 continue;
             };
-            let caught_up = self.cached_positions(runtime, &job, &list).await;
+            let caught_up = self.cached_positions(context, &job, &list).await;
             let mut search = Search {
                 is_new: job.scope.is_none() && !list.classes.contains(&job.class),
                 job,
@@ -327,7 +343,7 @@ impl Databases {
             };
             let unknown = search.add_cached(&list);
             let job = &search.job;
-            runtime.metrics.conversations_read(job.cause, unknown.len());
+            context.metrics().conversations_read(job.cause, unknown.len());
             // Every account has a system conversation, so it is not listed.
             let of_system = Some(placement::system_conversation(&job.account)).filter(|id| job.covers(id));
             for conversation in unknown.into_iter().chain(of_system) {

@@ -4,13 +4,16 @@
 use super::Runtime;
 use crate::change_feed::Changes;
 use crate::conversation_cache::LONG_LIST_MIN;
-use crate::databases::{Acquaintance, Urgency};
+use crate::databases::{Acquaintance, SearchContext, Urgency};
+use crate::metrics::Metrics;
+use futures::future::BoxFuture;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::{Relations, Standing};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::inbox::Relationship;
+use tim_store::roster::AccountList;
 use tim_store::{InboxList, Listed, ListedConversation};
 
 /// All conversations of an account.
@@ -149,5 +152,19 @@ impl Runtime {
             Listed::Direct(_) => None,
         });
         Ok(rooms.collect())
+    }
+}
+
+impl SearchContext for Runtime {
+    fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
+    fn list_of<'a>(&'a self, account: &'a AccountId) -> BoxFuture<'a, Result<Arc<InboxList>, Report>> {
+        Box::pin(async move { self.current_list(account).await.map(|(list, _)| list) })
+    }
+
+    fn changes_of<'a>(&'a self, list: &AccountList) -> BoxFuture<'a, Changes<'a>> {
+        self.changes_now(list.conversations.iter().map(|listed| &listed.conversation.0[..]))
     }
 }

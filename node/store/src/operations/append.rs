@@ -36,6 +36,7 @@ use crate::sql::state_cache::Cached;
 use crate::sql::store::Database;
 use crate::sql::topology::Topology;
 use crate::sql::transaction::{Backoff, Transaction};
+use crate::tables::annotation::separate;
 use crate::tables::grant;
 use annotations::write_annotated;
 use cached::{commit_cached, explains_abort};
@@ -422,7 +423,7 @@ impl Locked<'_> {
         let annotations: Vec<_> = self.targets.iter().filter_map(Target::annotated).collect();
         let found = Found {
             annotations: &annotations,
-            counts_reactions: database.separates_reactions(),
+            counts_reactions: separate::is_enabled(database),
             known: at(&loaded.known, place),
             targets: &erasable,
             members: self.members,

@@ -158,6 +158,11 @@ impl Store {
 }
 
 impl Database {
+    /// Returns `None` for an encrypted reaction.
+    pub(crate) fn reaction_text(&self, body: &Bytes) -> Option<String> {
+        self.inner.shared.reaction_text.get()?(body)
+    }
+
     /// Encrypts a submission, bound to its conversation and message key.
     pub(crate) fn seal_entry(
         &self,

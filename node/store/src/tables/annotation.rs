@@ -114,7 +114,7 @@ pub(crate) async fn write_growing(
     transaction: &mut Transaction,
     rows: Vec<AnnotationRow>,
 ) -> Result<(), StoreError> {
-    let limits_lists = transaction.database.separates_reactions();
+    let limits_lists = separate::is_enabled(&transaction.database);
     write_rows(transaction, rows, limits_lists).await
 }
 

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use tim_core::conversation::{
     Annotations, CountedAs, FIRST_REACTIONS, Reaction, ReactionCounts, UnlistedReaction,
 };
@@ -37,16 +36,9 @@ pub(crate) type MessagePosition = (ConversationKey, Seq);
 /// An account's new reaction, or `None` if it is erased.
 type Change = (AccountId, Option<(Reaction, CountedAs)>);
 
-impl Database {
-    /// Returns whether reactions may get rows of their own.
-    pub(crate) fn separates_reactions(&self) -> bool {
-        self.features().level() >= LEVEL
-    }
-
-    /// Returns `None` for an encrypted reaction.
-    fn reaction_text(&self, body: &Bytes) -> Option<String> {
-        self.inner.shared.reaction_text.get()?(body)
-    }
+/// Returns whether reactions may get rows of their own.
+pub(crate) fn is_enabled(database: &Database) -> bool {
+    database.features().level() >= LEVEL
 }
 
 /// The reactions to read for a message.
