@@ -9,7 +9,7 @@ import { t } from "./shared/i18n.js";
 import { listView } from "./conversations/list_view.js";
 import { clearHash, hashOf, parameter, select, selected } from "./shared/navigation.js";
 import { loaded, panels, privateForms, search } from "./on_demand.js";
-import { hasPush, subscribe } from "./account/push.js";
+import { hasPush } from "./account/push.js";
 import { isMeantAsAddress, isNetworkId } from "@timcluster/client";
 import { ThreadView } from "./thread/thread_view.js";
 
@@ -61,7 +61,8 @@ export function messengerView(chat, login, signal, network) {
   /** @param {(parts: NonNullable<Awaited<typeof ready>>) => unknown} use */
   const withPanels = (use) => attempt(ready.then((parts) => parts && use(parts)));
   attempt(ready);
-  if (hasPush(chat.client)) attempt(chat.messenger.online().then(() => subscribe(chat.client)));
+  if (hasPush(chat.client))
+    attempt(Promise.all([panels(), chat.messenger.online()]).then(([all]) => all.subscribe(chat.client)));
 
   function navigate() {
     const [friend, key, room, link] = [parameter("add"), parameter("key"), parameter("join"), parameter("link")];
@@ -170,7 +171,7 @@ export function messengerView(chat, login, signal, network) {
   onClick("show-mentions", () =>
     loaded(import("./conversations/mentions_view.ts")).then(({ showMentions }) => showMentions(chat)),
   );
-  onClick("find", ({ showDirectory }) => showDirectory(chat, input("filter").value.trim()));
+  onClick("find", ({ showDirectory }) => showDirectory(input("filter").value.trim()));
   onClick("search-all", () => search(chat, undefined, input("filter").value.trim()));
   onClick("search", () => search(chat, open?.conversation));
   onClick("all-pins", ({ showPins }) => open && showPins(chat, open.conversation));

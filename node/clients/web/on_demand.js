@@ -8,15 +8,22 @@ export const loaded = (module) =>
     throw new Error(t`Part of the page could not be loaded. Check your connection and reload.`, { cause });
   });
 
+/** Once they are loaded, a menu opens before the next key press. @type {typeof import("./panels.js") | undefined} */
+let loadedPanels;
+
 /** The messenger requests these in the background, so that they also work during an outage. */
-export const panels = () => loaded(import("./panels.js"));
+export async function panels() {
+  const all = await (loadedPanels ?? loaded(import("./panels.js")));
+  loadedPanels = all;
+  return all;
+}
 
 /** @type {typeof import("./conversations/report_form.js").showReport} */
 export const report = (...subject) =>
   loaded(import("./conversations/report_form.js")).then(({ showReport }) => showReport(...subject));
 
-/** @param {import("./chat.js").Chat} chat @param {string} account */
-export const openPerson = (chat, account) => panels().then(({ showPerson }) => showPerson(chat, account));
+/** @type {(...parameters: Parameters<typeof import("./contacts/person_card.js").showPerson>) => Promise<unknown>} */
+export const openPerson = (...parameters) => panels().then(({ showPerson }) => showPerson(...parameters));
 
 /** @type {(...parameters: Parameters<typeof import("./conversations/search_view.js").showSearch>) => Promise<void>} */
 export const search = (...parameters) =>

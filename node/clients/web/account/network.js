@@ -11,7 +11,7 @@ import { t } from "../shared/i18n.js";
 import { panels, recovery } from "../on_demand.js";
 import { hostName } from "../shared/server.js";
 import { deviceId } from "../shared/storage.js";
-import { hasPush, subscribe } from "./push.js";
+import { hasPush } from "./push.js";
 import { LoginArea } from "./login_area.js";
 import { addressSession, connect, keepWork } from "./session.js";
 
@@ -234,7 +234,7 @@ export class AddressSession {
     });
     this.chat = chat;
     local.changed();
-    if (hasPush(local.client)) attempt(subscribe(chat.client));
+    if (hasPush(local.client)) attempt(panels().then(({ subscribe }) => subscribe(chat.client)));
     return chat;
   }
 

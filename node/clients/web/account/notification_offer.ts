@@ -5,7 +5,8 @@ import { button, byId, element, keepFocus } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { declinedAccount, playsSound } from "../shared/storage.js";
-import { hasNotifications, startNotifications, supportsNotifications } from "./push.js";
+import { hasNotifications, supportsNotifications } from "./push.js";
+import { startNotifications } from "./push_subscription.js";
 
 export const withdrawOffer = () => keepFocus(() => document.getElementById("offer")?.remove());
 

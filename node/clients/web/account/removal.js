@@ -5,7 +5,7 @@ import { describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { currentLogin, deviceId, eraseStores } from "../shared/storage.js";
 import { LoginArea } from "./login_area.js";
-import { stopNotifications } from "./push.js";
+import { stopNotifications } from "./push_subscription.js";
 import { addressSession, ownerOf } from "./session.js";
 
 /** @import { Client, TimError } from "@timcluster/client" */

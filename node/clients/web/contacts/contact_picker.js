@@ -3,6 +3,7 @@
 import "../shared/styles.js";
 import { botMark, drawAvatar, element, isComposing, keyedList, render, setText, toast } from "../shared/dom.js";
 import { describe } from "../shared/errors.js";
+import { peopleSearch } from "./directory_search.js";
 import { t } from "../shared/i18n.js";
 import { nameMatcher } from "../shared/names.js";
 import { TimError } from "@timcluster/client";
@@ -17,9 +18,10 @@ const CHOSEN_MAX = 50;
  * It follows the chat until `close`, so that names and pictures appear when they arrive.
  * @param {Chat} chat
  * @param {string} [room] Its members are not offered. The search is then its form's only field, and Enter submits.
- * @param {ReturnType<typeof import("./directory_search.js").peopleSearch>} [search] Offers people beside the friends.
  */
-export function contactPicker(chat, room, search) {
+export function contactPicker(chat, room) {
+  /** Offers people beside the friends. */
+  const search = chat.directory?.enabled ? peopleSearch(chat) : undefined;
   const { client, people } = chat;
   /** @type {Set<string>} */
   const chosen = new Set();

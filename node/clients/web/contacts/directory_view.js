@@ -1,14 +1,15 @@
-// The dialog that finds people and open rooms, and the same results inside a form.
+// The dialog that finds people and open rooms, and the same results inside a form. It loads on demand.
 
 import { choiceList } from "../conversations/pickers.js";
 import { showSheet } from "../shared/dialogs.js";
 import { showForm } from "../shared/form_dialog.js";
 import { arrowKeys, button, drawAvatar, element, setText, toast } from "../shared/dom.js";
+import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { select } from "../shared/navigation.js";
 import { peopleSearch, roomSearch } from "./directory_search.js";
 import { safeName } from "./people.js";
-import { showPerson } from "./person_card.js";
+import { openPerson } from "../on_demand.js";
 
 /** @import { OpenRoom } from "@timcluster/client" */
 /** @import { Chat } from "../chat.js" */
@@ -110,7 +111,7 @@ function confirmJoin(chat, room) {
 export function showDirectory(chat, text = "") {
   const label = t`Name of a person or room`;
   const field = element("input", { type: "search", value: text, placeholder: label, ariaLabel: label });
-  const people = foundPeople(chat, (account) => showPerson(chat, account, () => dialog.close()));
+  const people = foundPeople(chat, (account) => attempt(openPerson(chat, account, () => dialog.close())));
   const rooms = foundRooms(chat, async (room, found) => {
     if (isMember(chat, room)) select({ room });
     else if (!(await confirmJoin(chat, found))) return;

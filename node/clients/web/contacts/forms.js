@@ -5,8 +5,6 @@ import { element, find, setText } from "../shared/dom.js";
 import { prepareDevice } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
-import { peopleSearch } from "./directory_search.js";
-import { enterRoom, foundPeople } from "./directory_view.js";
 import { accountOf, UnknownName } from "./names.js";
 import { loaded, rareForms } from "../on_demand.js";
 import { Code, isMeantAsAddress, readAddress } from "@timcluster/client";
@@ -15,6 +13,8 @@ import { Code, isMeantAsAddress, readAddress } from "@timcluster/client";
 
 /** @typedef {ReturnType<typeof forms>} Forms */
 
+const directory = () => loaded(import("./directory_view.js"));
+
 /**
  * Shows a form whose first field also searches the people directory, if it is on. Choosing a result submits the form with
  * its ID as that field's value.
@@ -22,9 +22,12 @@ import { Code, isMeantAsAddress, readAddress } from "@timcluster/client";
  * @param {Parameters<typeof showForm>[0]} form
  * @param {Parameters<typeof showForm>[1]} submit
  */
-function showSearchForm(chat, form, submit) {
+async function showSearchForm(chat, form, submit) {
   const [first, ...others] = form.fields;
   if (!chat.directory?.enabled || !first || first.value) return showForm(form, submit);
+  // During an outage the form still opens, without the search.
+  const { foundPeople } = (await directory().catch(() => undefined)) ?? {};
+  if (!foundPeople) return showForm(form, submit);
   /** @type {string | undefined} */
   let chosen;
   const { node, follow } = foundPeople(chat, (id) => {
@@ -62,7 +65,7 @@ export function forms(chat, hasNetwork) {
   const withPicker = (room, show) =>
     attempt(
       loaded(import("./contact_picker.js")).then(({ contactPicker }) => {
-        const picker = contactPicker(chat, room, chat.directory?.enabled ? peopleSearch(chat) : undefined);
+        const picker = contactPicker(chat, room);
         return show(picker).finally(picker.close);
       }),
     );
@@ -133,11 +136,12 @@ export function forms(chat, hasNetwork) {
       chat.watchers.add(draw);
       draw();
       const form = { title: t`Join a room`, label: t`Join`, fields, content: id ? [note] : [], context: "join" };
-      await showForm(form, (value, show) =>
-        enterRoom(chat, id ?? value("room"), (room) => show(room, mid), value("text")),
+      await showForm(form, async (value, show) =>
+        (await directory()).enterRoom(chat, id ?? value("room"), (room) => show(room, mid), value("text")),
       );
       chat.watchers.delete(draw);
     },
+    showDirectory: (text = "") => attempt(directory().then(({ showDirectory }) => showDirectory(chat, text))),
     joinByLink: (/** @type {string} */ token) =>
       loaded(import("./join_link.js")).then(({ confirmLink }) => confirmLink(chat, token)),
     createLink: (/** @type {string} */ room) => attempt(rareForms().then(({ createLink }) => createLink(chat, room))),

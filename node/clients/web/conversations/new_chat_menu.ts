@@ -9,7 +9,7 @@ import { t } from "../shared/i18n.js";
 import { about } from "../shared/server.js";
 
 interface Forms {
-  showDirectory(chat: Chat): unknown;
+  showDirectory(): unknown;
   addFriend(): unknown;
   createRoom(): unknown;
   showHidden(chat: Chat): Promise<unknown>;
@@ -25,7 +25,7 @@ export function showNewChatMenu(chat: Chat, forms: Forms, drawLive: () => unknow
   const privately = (name: "invitePrivately" | "acceptPrivately") => () =>
     attempt(privateForms().then((all) => all[name](chat)));
   const items = [
-    hasDirectory && { label: t`Find people and rooms`, run: () => forms.showDirectory(chat) },
+    hasDirectory && { label: t`Find people and rooms`, run: () => forms.showDirectory() },
     mayReach && needsFriends && { label: t`Add a friend`, run: () => forms.addFriend() },
     mayReach && { label: t`Create a room`, run: () => forms.createRoom() },
     { label: t`Hidden chats`, run: () => attempt(forms.showHidden(chat)) },

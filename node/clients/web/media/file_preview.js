@@ -4,6 +4,7 @@ import { fileLabel, PICTURE, PICTURE_PIXELS_MAX } from "./attachment_view.js";
 import { showForm } from "../shared/form_dialog.js";
 import { element, isShowable } from "../shared/dom.js";
 import { fileSize } from "../shared/format.js";
+import { prepareUploads } from "./lazy_uploads.ts";
 import { t } from "../shared/i18n.js";
 import { THUMBNAIL_BYTES_MAX } from "@timcluster/client/app";
 import { awaitedForMentions } from "../text/mentions.js";
@@ -20,6 +21,7 @@ const FILES_MAX = 20;
  * @param {(caption: string | undefined, file: File, media?: Media) => void} send The first file gets the caption.
  */
 export async function previewFiles(chosen, conversation, send) {
+  prepareUploads();
   if (chosen.length > FILES_MAX) throw new Error(t`Choose at most ${FILES_MAX} files at a time.`);
   /** @type {{file: File, media?: Media}[]} */
   const files = [];

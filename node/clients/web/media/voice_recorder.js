@@ -3,6 +3,7 @@
 import "../shared/styles.js";
 import { showForm } from "../shared/form_dialog.js";
 import { element, find, setText } from "../shared/dom.js";
+import { prepareUploads } from "./lazy_uploads.ts";
 import { t } from "../shared/i18n.js";
 import { duration } from "../shared/format.js";
 
@@ -29,6 +30,7 @@ function explain(cause) {
  * @param {(file: File, media: Media) => void} send
  */
 export async function recordVoice(anchor, send) {
+  prepareUploads();
   const mimeType = TYPES.find((type) => globalThis.MediaRecorder?.isTypeSupported(type));
   if (!mimeType) throw new Error(t`This browser cannot record audio.`);
   const stream = await navigator.mediaDevices.getUserMedia({ audio: true }).catch((cause) => {

@@ -2,6 +2,8 @@
 
 import { arrowKeys, button, byId, element, icon } from "./dom.js";
 import { t } from "./i18n.js";
+// This puts the forms in the same file of the bundle, which saves a request at start-up.
+import "./form_dialog.js";
 
 /** @typedef {{label: string, run: () => unknown, danger?: boolean, pressed?: boolean}} Action */
 

@@ -1,5 +1,6 @@
 // The list of members that appears after `@` in a room's composer.
 
+import "../shared/styles.js";
 import { drawAvatar, element, render } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { nameMatcher } from "../shared/names.js";

@@ -1,34 +1,18 @@
-// One message: its bubble, reactions, receipt and menu.
+// One message: its bubble, reactions and receipt.
 
-import { chooseEmoji } from "./composer.js";
 import { isPrivate, keyOf, SYSTEM } from "../conversations/summaries.js";
-import { confirmed, showMenu } from "../shared/dialogs.js";
-import {
-  botMark,
-  button,
-  buttonList,
-  colourOf,
-  copyLink,
-  drawAvatar,
-  element,
-  icon,
-  render,
-  setText,
-  toast,
-} from "../shared/dom.js";
-import { attempt, watchRewinds, whyFailed, whyUnreadable } from "../shared/errors.js";
+import { botMark, button, buttonList, colourOf, drawAvatar, element, icon, render, setText } from "../shared/dom.js";
+import { attempt, whyFailed, whyUnreadable } from "../shared/errors.js";
 import { callRecords, clock, dateAndTime, dayLabel, excerpt, fileSize } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
-import { messageLink } from "../shared/navigation.js";
 import { EVERYONE } from "../text/mentions.js";
-import { openPerson, panels, report } from "../on_demand.js";
+import { openPerson, panels } from "../on_demand.js";
 import { mentionsAccount } from "@timcluster/client";
 import { textView } from "../text/text_view.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { Action } from "../shared/dialogs.js" */
 /** @import { Conversation, ConversationSummary } from "@timcluster/client" */
 /** @import { Item, Marker } from "./thread.js" */
 
@@ -54,10 +38,8 @@ import { textView } from "../text/text_view.js";
  * @property {() => void} stay Keeps the scroll position after the user has resized a message.
  */
 
-const REACTIONS = ["👍", "❤️", "😂", "😮", "😢", "🎉"];
 const NAMES_MAX = 10;
 const CHIPS_MAX = 20;
-const REMOVALS_MAX = 50;
 /** Each is parsed again at every redraw. Further ones stay plain until they are stored. */
 const FORMATTED_STREAMS_MAX = 3;
 const RETIRED = t`From a removed device, an earlier identity or a former member`;
@@ -89,7 +71,9 @@ export function messageView(host, first) {
     thread.expanded[size.isExpanded ? "add" : "delete"](item.mid);
     host.stay();
   });
-  const more = button(icon("more"), () => showActions(host, item, more), { className: "icon more" });
+  /** @type {() => unknown} */
+  const showMenu = () => attempt(panels().then(({ showActions }) => node.isConnected && showActions(host, item, more)));
+  const more = button(icon("more"), showMenu, { className: "icon more" });
   const body = element("div", { className: "body" }, text.node, text.toggle, controls, meta);
   const bubble = element("div", { className: "bubble" }, author, forwarded, quote, media, body);
   const line = element("div", { className: "row" }, ...(showsSender ? [avatar] : []), bubble, more);
@@ -269,7 +253,7 @@ function reactionsView({ chat, conversation }, target) {
 }
 
 /** @param {Chat} chat @param {Item} item */
-const ownReaction = ({ me }, { reactions }) => reactions.find(({ account }) => account === me)?.text;
+export const ownReaction = ({ me }, { reactions }) => reactions.find(({ account }) => account === me)?.text;
 
 /** `count` includes the accounts that are not known. @type {(chat: Chat, accounts: string[], count?: number) => string} */
 function names(chat, accounts, count = accounts.length) {
@@ -277,74 +261,4 @@ function names(chat, accounts, count = accounts.length) {
   return count > listed.length && listed.length > 0
     ? t`${listed.join(", ")} and ${count - listed.length} more`
     : listed.join(", ");
-}
-
-/** @type {(host: Host, item: Item, anchor: HTMLElement) => void} */
-function showActions({ chat, conversation, canWrite, mayEraseOthers, burnsUnmarked, compose }, item, anchor) {
-  const [{ id, text, upload, state }, { timeline }] = [item, chat.thread(conversation)];
-  const discard = { label: t`Discard`, run: () => attempt(timeline.cancel(id)), danger: true };
-  if (state === "sending") return showMenu(anchor, [upload ? { ...discard, label: t`Cancel upload` } : discard]);
-  if (state === "failed")
-    return showMenu(anchor, [{ label: t`Retry`, run: () => attempt(timeline.retry(id)) }, discard]);
-  const isMine = item.from === chat.me;
-  const isCurrent = watchRewinds(chat.thread(conversation));
-  /** @param {Action[]} all */
-  const guarded = (all) => all.map((action) => ({ ...action, run: () => isCurrent() && action.run() }));
-  const erase = async () => {
-    const question = isPrivate(conversation)
-      ? t`Delete this message, and ask your contact’s devices to do the same?`
-      : t`Delete this message for everyone? This cannot be undone.`;
-    if (!(await confirmed(question, t`Delete`)) || !isCurrent()) return;
-    // The protocol calls deleting a received direct message burning.
-    await attempt(
-      isMine || account === undefined ? timeline.revoke(mid) : chat.messenger.timeline(conversation).burn(mid),
-    );
-  };
-  /** @type {Action[]} */
-  const actions = [];
-  if (canWrite()) actions.push({ label: t`Reply`, run: () => compose("reply", item) });
-  if (canWrite() && isMine && !item.unreadable) actions.push({ label: t`Edit`, run: () => compose("edit", item) });
-  if (text && isSecureContext)
-    actions.push({ label: t`Copy`, run: () => attempt(navigator.clipboard.writeText(text)) });
-  const [{ account, room }, { mid }, { moderator }] = [conversation, item, chat.summary(conversation)];
-  const forward = () => attempt(panels().then(({ showForward }) => showForward(chat, conversation, mid, isCurrent)));
-  const isOnServer = !isPrivate(conversation);
-  const copy = async () => toast(await copyLink(messageLink(conversation, mid, chat.me)));
-  if (isOnServer) actions.push({ label: t`Copy link`, run: copy });
-  if (isOnServer && !item.unreadable) actions.push({ label: t`Forward`, run: forward });
-  if (isOnServer && !chat.isAddress && (account === undefined ? moderator : canWrite())) {
-    const isPinned = timeline.getSnapshot().pins.some((pin) => pin.mid === mid);
-    actions.push({
-      label: isPinned ? t`Unpin` : t`Pin`,
-      run: () => attempt(chat.messenger.timeline(conversation).pin(mid, !isPinned), "pin"),
-    });
-  }
-  if (account === undefined && !isMine) {
-    actions.push({ label: t`View profile`, run: () => attempt(openPerson(chat, item.from)) });
-  }
-  const removals = item.reactions.flatMap(({ account: author, text }) => {
-    if (!text || account !== undefined || !moderator || chat.isAddress) return [];
-    return {
-      label: `${chat.author(author)}: ${text}`,
-      run: () => attempt(chat.client.removeReaction(room, mid, author)),
-    };
-  });
-  if (removals.length > 0) {
-    actions.push({ label: t`Remove a reaction`, run: () => showMenu(anchor, guarded(removals.slice(-REMOVALS_MAX))) });
-  }
-  if (isOnServer && !isMine) {
-    actions.push({ label: t`Report`, run: () => attempt(report(chat, conversation, item, isCurrent)), danger: true });
-  }
-  const mayBurn = account !== undefined && isOnServer && (burnsUnmarked || (item.burnable && !chat.isAddress));
-  if (isMine || (mayEraseOthers && (mayBurn || moderator))) {
-    actions.push({ label: t`Delete`, run: erase, danger: true });
-  }
-  /** @param {string} emoji */
-  const react = (emoji) => isCurrent() && attempt(timeline.react(mid, emoji));
-  if (canWrite()) actions.unshift({ label: t`More reactions`, run: () => attempt(chooseEmoji(react)) });
-  const reactions = REACTIONS.map((label) => {
-    const pressed = ownReaction(chat, item) === label;
-    return { label, pressed, run: () => attempt(timeline.react(item.mid, pressed ? "" : label)) };
-  });
-  if (canWrite() || actions.length > 0) showMenu(anchor, guarded(actions), canWrite() ? guarded(reactions) : []);
 }

@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-5WW5TGHZ.js";import"./chunk-PHUHLPTC.js";import"./chunk-XRB5FDQO.js";import"./chunk-RPM4MBLQ.js";export{b as acceptPrivately,a as invitePrivately,d as privateActions,c as privateIdentity};

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-4WHPDIVZ.js";import"./chunk-23FJ74XE.js";import"./chunk-RPM4MBLQ.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
