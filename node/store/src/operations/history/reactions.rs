@@ -70,9 +70,13 @@ async fn page_in(
 ) -> Result<ReactionPage, StoreError> {
     let database = &transaction.database;
     // The message's row is read first, because a reaction can move from there to a row of its own.
-    let mut found = BTreeMap::new();
     let listed = transaction.find::<entity::Annotation>((key.0, key.1, signed(seq.0)));
-    if let Some(row) = listed.await? {
+    let clauses = "slot = ? AND conversation = ? AND seq = ? AND pseudonym > ? ORDER BY pseudonym LIMIT ?";
+    let values = params![key.0, key.1, seq, after, limit as i64 + 1];
+    let own_rows = transaction.find_where::<entity::Reaction>(clauses, values);
+    let (listed, own_rows) = transaction.together(listed, own_rows).await?;
+    let mut found = BTreeMap::new();
+    if let Some(row) = listed {
         for (account, reaction) in annotation::decode_row(database, row)?.annotations.reactions {
             let pseudonym = database.keys().pseudonym(&key.1, &account);
             if pseudonym > after {
@@ -80,13 +84,8 @@ async fn page_in(
             }
         }
     }
-    let clauses = "slot = ? AND conversation = ? AND seq = ? AND pseudonym > ? ORDER BY pseudonym LIMIT ?";
-    let values = params![key.0, key.1, seq, after, limit as i64 + 1];
     let mut damage = Damage::default();
-    for row in transaction
-        .find_where::<entity::Reaction>(clauses, values)
-        .await?
-    {
+    for row in own_rows {
         let decoded = separate::decode(database, (key, seq), &row.pseudonym.0, row.sealed);
         let unlisted = damage.pass(decoded)?.flatten();
         // An emptied or damaged row still takes its place in the page, so that paging passes it.
