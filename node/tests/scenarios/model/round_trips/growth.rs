@@ -19,8 +19,8 @@ const SIZE_FACTOR: usize = 10;
 const CONSTANT: i64 = 2;
 const LINEAR: i64 = 20;
 const STATEMENTS_SHOWN: usize = 3;
-/// A job that happens to start during a request affects few rows. More are not measured again.
-const DISTURBED_MAX: usize = 5;
+/// A problem fails the test only if this many measurements in a row show it.
+const MEASUREMENTS_MAX: usize = 4;
 
 /// It is read when the test runs, so that an edit needs no build.
 static DECLARATIONS: LazyLock<String> = LazyLock::new(|| {
@@ -241,11 +241,13 @@ async fn check(usual: Size, is_full: bool) {
     let keys = |section: &str| Vec::from_iter(declared(section).into_iter().map(|(key, _)| key));
     let scans = keys("scans");
     // These take most of the time, and only the full test can judge their costs.
-    let skipped = if is_full {
+    let mut skipped = if is_full {
         Vec::new()
     } else {
         [keys("scans"), keys("exceptions")].concat()
     };
+    let prerequisites = keys("prerequisites");
+    skipped.retain(|key| !prerequisites.contains(key));
     let plan = Plan {
         usual,
         is_full,
@@ -254,7 +256,10 @@ async fn check(usual: Size, is_full: bool) {
     };
     let mut found = Box::pin(problems(plan)).await;
     // Jobs start at random times, and are charged to the request of that moment. Real growth repeats.
-    if (1..=DISTURBED_MAX).contains(&found.len()) {
+    for _ in 1..MEASUREMENTS_MAX {
+        if found.is_empty() {
+            break;
+        }
         eprintln!("measuring again");
         let again = Box::pin(problems(plan)).await;
         found.retain(|key, _| again.contains_key(key));

@@ -50,7 +50,7 @@ pub(super) async fn measure(engine: Engine) -> Vec<Sample> {
     let mut plain = Subject::start(cluster, &relay, &relay.dsn(&database), &push).await;
     plain.app.prepare("stored", &Values::new()).await;
     Box::pin(plain.registration()).await;
-    plain.logins().await;
+    Box::pin(plain.logins()).await;
     plain.tables().await;
     Box::pin(plain.mailboxes()).await;
     plain.tenants().await;
@@ -161,11 +161,18 @@ impl<'a> Subject<'a> {
         });
     }
 
-    pub(super) async fn measure<T>(&mut self, name: String, request: impl Future<Output = T>) -> T {
-        self.begin().await;
-        let response = request.await;
-        self.end(name, String::new()).await;
-        response
+    pub(super) fn measure<T>(
+        &mut self,
+        name: String,
+        request: impl Future<Output = T>,
+    ) -> impl Future<Output = T> {
+        // The future holds the request's twice, which would make every caller large.
+        Box::pin(async move {
+            self.begin().await;
+            let response = request.await;
+            self.end(name, String::new()).await;
+            response
+        })
     }
 
     pub(super) async fn line(&mut self, line: &Line, name: String) -> Frames {

@@ -23,8 +23,13 @@ const SERVER_OPTIONS: [&str; 3] = [
     "--autovacuum=off",
     "--checkpoint_timeout=1d",
 ];
-/// The jobs that index messages begin ten minutes after a node's start.
-const FIRST_JOBS_SECONDS: u64 = 610;
+/// The jobs that index messages begin ten minutes after a node's start. The status lists a job only once it
+/// has run for ten seconds.
+const FIRST_JOBS_SECONDS: u64 = 630;
+/// The imported messages mention nobody. The one-time scan would take several round trips for each
+/// conversation, and find nothing to add.
+const SKIP_MENTION_SCAN: &str = "INSERT INTO tim_online_migration (name, runner, lease_until_ms, done) \
+    VALUES ('j0001_index_mentions', 0, 0, 1) ON CONFLICT (name) DO UPDATE SET done = 1";
 const JUMP_SECONDS: u64 = 5;
 const JOB_POLL_INTERVAL: Duration = Duration::from_millis(500);
 const JOB_POLLS_MAX: usize = 240;
@@ -82,6 +87,7 @@ async fn measure_at(
     Box::pin(fixture::fill(&mut subject, size)).await;
     // Some jobs, such as that of the search filters, run at a start and then only hourly.
     Box::pin(subject.cluster.restart(0)).await;
+    server.sql_in(&database, SKIP_MENTION_SCAN).unwrap();
     server.sql_in(&database, "VACUUM ANALYZE").unwrap();
     let mut meter = Box::pin(Meter::start(relay)).await;
     Box::pin(await_jobs(&subject)).await;
