@@ -8,7 +8,7 @@ use crate::support::messenger::auth_with_gaps;
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
 use crate::support::repartition::{self, await_control_group, split_request, until_phase};
-use crate::support::rewind::Snapshot;
+use crate::support::rewind::{Snapshot, await_writers};
 use crate::support::{TestCluster, eventually, operator};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -16,7 +16,7 @@ use futures::future::join_all;
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_config::AccountIds;
+use tim_config::{AccountIds, NodeConfig};
 use tim_core::conversation::{MemberStateChange, RoomOperation, SentMessages};
 use tim_core::id::{AccountId, Mid};
 use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS, Token};
@@ -266,11 +266,13 @@ impl<'a> Scene<'a> {
         until_phase(&mut control, "split", RepartitionPhase::Succeeded).await;
     }
 
-    /// Lets `d1` lose a mute that the node has cached. Snapshots use another thread, because the node runs on
+    /// Lets `d0` lose a mute that the node has cached. Snapshots use another thread, because the node runs on
     /// this one and may hold the lock.
     async fn rewind(&self) {
+        let file = self.cluster.directory.path().join("data").join("d0.db");
+        // A rewind to a copy that the node has not dated yet would wait for an administrator.
+        await_writers(&file, 1).await;
         let expected = self.total().await;
-        let file = self.cluster.directory.path().join("data").join("d1.db");
         let take = move || Handle::current().block_on(Snapshot::take(&file));
         let snapshot = spawn_blocking(take).await.unwrap();
         let mute = MemberStateChange {
@@ -290,15 +292,24 @@ impl<'a> Scene<'a> {
     }
 }
 
-#[tim_macros::scenario]
-async fn long_list_shows_every_change_and_reads_nothing_else() {
+fn configure(config: &mut NodeConfig) {
+    config.accounts.ids = AccountIds::Names;
+    config.accounts.allow_non_friend_messages = true;
+    // The default exceeds the limit of a wait.
+    config.accounts.deletion.settle_seconds = 1;
+}
+
+/// Returns a cluster with all slots in `d0`, and an empty `d1`.
+fn unsplit_cluster() -> TestCluster {
     let mut cluster = TestCluster::prepare(1, &["d0", "d1"]);
     cluster.extra = "[partitioning]\nlayout = [{ from = 0, database = \"d0\" }]\n".to_owned();
-    let launched = launch(&cluster, |config| {
-        config.accounts.ids = AccountIds::Names;
-        config.accounts.allow_non_friend_messages = true;
-    });
-    let mut node = Box::pin(launched).await;
+    cluster
+}
+
+#[tim_macros::scenario]
+async fn long_list_shows_every_change_and_reads_nothing_else() {
+    let cluster = unsplit_cluster();
+    let mut node = Box::pin(launch(&cluster, configure)).await;
     let service = node.ready().await.unwrap();
     let mut scene = Box::pin(Scene::new(service, &cluster)).await;
     let (total, rows) = with_rows(&scene.service, scene.total()).await;
@@ -327,9 +338,27 @@ async fn long_list_shows_every_change_and_reads_nothing_else() {
     .await;
 
     Box::pin(scene.erase()).await;
-    Box::pin(scene.split()).await;
-    Box::pin(scene.step(15)).await;
     Box::pin(scene.block_a_room()).await;
+}
+
+#[tim_macros::scenario]
+async fn long_list_shows_a_change_after_a_split() {
+    let cluster = unsplit_cluster();
+    let mut node = Box::pin(launch(&cluster, configure)).await;
+    let service = node.ready().await.unwrap();
+    let mut scene = Box::pin(Scene::new(service, &cluster)).await;
+    // The first step fills the caches.
+    Box::pin(scene.step(0)).await;
+    Box::pin(scene.split()).await;
+    Box::pin(scene.step(5)).await;
+}
+
+#[tim_macros::scenario]
+async fn long_list_forgets_a_change_that_a_rewind_has_lost() {
+    let cluster = TestCluster::prepare(1, &["d0"]);
+    let mut node = Box::pin(launch(&cluster, configure)).await;
+    let service = node.ready().await.unwrap();
+    let scene = Box::pin(Scene::new(service, &cluster)).await;
     Box::pin(scene.rewind()).await;
 }
 
