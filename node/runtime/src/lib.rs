@@ -20,6 +20,7 @@ pub mod health;
 pub mod job_status;
 pub mod jobs;
 pub mod journal;
+pub mod json;
 mod keyed_queues;
 pub mod last_hour;
 pub mod listener;
