@@ -226,6 +226,20 @@ pub struct Rules {
     pub late: Late,
     pub direct: Limits,
     pub room: Limits,
+    /// Whether the store counts reactions, instead of listing them all in one row.
+    pub counts_reactions: bool,
+}
+
+impl Rules {
+    /// Returns the most accounts that may react to one message.
+    #[must_use]
+    pub fn reactions_max(&self) -> usize {
+        if self.counts_reactions {
+            super::MAX_REACTIONS
+        } else {
+            super::MAX_LISTED_REACTIONS
+        }
+    }
 }
 
 /// The rows that were read under the conversation's lock.

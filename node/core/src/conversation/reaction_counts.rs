@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::feature::FeatureLevel;
+
 /// The most texts that have a count of their own. It keeps the counts small whatever accounts send.
 const TEXTS_MAX: usize = 64;
 
@@ -25,6 +27,9 @@ pub enum CountedAs {
 pub struct ReactionCounts(BTreeMap<CountedAs, u32>);
 
 impl ReactionCounts {
+    /// Below this level, a message's row lists all of its reactions.
+    pub const LEVEL: FeatureLevel = FeatureLevel(8);
+
     /// Counts a reaction, whose text is `None` if it is encrypted. Returns the count that includes it.
     pub fn add(&mut self, text: Option<String>) -> CountedAs {
         let counted_as = match text {

@@ -19,7 +19,7 @@ use tim_core::conversation::import::{
     Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
 };
 use tim_core::conversation::{
-    Declaration, MAX_PROFILE_BYTES, MAX_WINDOWS, RoomBody as _, RoomCreation, RoomProfile,
+    Declaration, MAX_PROFILE_BYTES, MAX_WINDOWS, ReactionCounts, RoomBody as _, RoomCreation, RoomProfile,
 };
 use tim_core::device::sign_on::Identity;
 use tim_core::id::{AccountId, ConversationId, RoomId};
@@ -424,7 +424,8 @@ impl<'a> Batch<'a> {
                 .entry(addressed.sender.clone())
                 .or_insert_with(|| record.from.clone());
         }
-        let reactions = addressed.reactions(&self.resolver, references, &record.reactions)?;
+        let most = self.rules().reactions_max();
+        let reactions = addressed.reactions(&self.resolver, references, &record.reactions, most)?;
         let authors = Vec::from_iter(reactions.keys().cloned());
         let body = addressed.body(*record, upload.as_ref())?;
         let change = Change::Message {
@@ -544,6 +545,7 @@ impl<'a> Batch<'a> {
             expired_before_ns: keep.age_ns.map(|age_ns| clock::wall_ns().saturating_sub(age_ns)),
             entries_max: keep.entries_max,
         };
+        let level = self.importer.runtime.databases.store().features().level();
         Rules {
             members_max: config.limits.room_members_max,
             late: match self.options.late {
@@ -553,6 +555,7 @@ impl<'a> Batch<'a> {
             },
             direct: limits(retention.direct),
             room: limits(retention.room),
+            counts_reactions: level >= ReactionCounts::LEVEL,
         }
     }
 }

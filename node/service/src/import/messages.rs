@@ -8,7 +8,7 @@ use crate::command::Body;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::conversation::import::Rules;
-use tim_core::conversation::{Entry, EntryKind, MAX_REACTIONS};
+use tim_core::conversation::{Entry, EntryKind};
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq};
 use tim_core::placement;
 use tim_import_format::{Attachment, Message, Reaction, Time};
@@ -136,11 +136,12 @@ impl Addressed {
         resolver: &Resolver,
         references: &mut References,
         given: &[Reaction],
+        most: usize,
     ) -> Result<BTreeMap<AccountId, Bytes>, Stop> {
         let is_invalid = |reaction: &Reaction| !(1..=REACTION_BYTES_MAX).contains(&reaction.text.len());
-        if given.len() > MAX_REACTIONS || given.iter().any(is_invalid) {
+        if given.len() > most || given.iter().any(is_invalid) {
             return Err(format!(
-                "reactions: a message has at most {MAX_REACTIONS}, each of 1 to {REACTION_BYTES_MAX} bytes; leave the others out"
+                "reactions: a message has at most {most}, each of 1 to {REACTION_BYTES_MAX} bytes; leave the others out"
             )
             .into());
         }

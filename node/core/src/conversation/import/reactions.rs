@@ -3,7 +3,7 @@
 
 use super::decide::Decider;
 use super::{Change, Verdict};
-use crate::conversation::{Annotations, MAX_REACTIONS, Reaction};
+use crate::conversation::{Annotations, Reaction};
 use crate::id::Mid;
 
 /// The `mid` of an imported reaction. Any reaction or removal in this cluster outranks it.
@@ -33,7 +33,7 @@ impl Decider {
         for (account, body) in reactions {
             let follows = match stored.get(account) {
                 Some(present) => present.mid == IMPORTED && present.body != *body,
-                None => stored.len() < MAX_REACTIONS,
+                None => stored.len() < self.rules.reactions_max(),
             };
             if follows {
                 let reaction = Reaction {

@@ -323,3 +323,24 @@ fn room_setting_follows_its_source_and_stays_as_changed_here() {
     it.found.state.room = Some(reopened.into());
     assert_eq!(import(&mut it, &archived), (Verdict::Unchanged, false));
 }
+
+#[test]
+fn reactions_beyond_one_row_need_a_store_that_counts_them() {
+    let listed_max = crate::conversation::MAX_LISTED_REACTIONS;
+    let reaction = |number: usize| (account(&format!("a{number}")), bytes::Bytes::from_static(b"+"));
+    let changes = [Change::Message {
+        entry: entry(key(1), "me", SECOND),
+        reply_to: None,
+        lacks_file: false,
+        reactions: (0..=listed_max).map(reaction).collect(),
+    }];
+    for (counts_reactions, expected) in [(false, listed_max), (true, listed_max + 1)] {
+        let rules = Rules {
+            counts_reactions,
+            ..Rules::default()
+        };
+        let decision = decide(Found::default(), &changes, rules);
+        assert_eq!(decision.verdicts, [Created]);
+        assert_eq!(decision.annotations[&Seq(1)].reactions.len(), expected);
+    }
+}

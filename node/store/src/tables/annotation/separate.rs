@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use tim_core::conversation::{
     Annotations, CountedAs, FIRST_REACTIONS, Reaction, ReactionCounts, UnlistedReaction,
 };
-use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, Seq};
 
 use super::AnnotationRow;
@@ -27,9 +26,6 @@ use crate::sql::statement::{KeyRows, join, key_rows, signed};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-/// Below this level, a message's row lists all of its reactions.
-const LEVEL: FeatureLevel = FeatureLevel(8);
-
 /// A message's conversation and position.
 pub(crate) type MessagePosition = (ConversationKey, Seq);
 
@@ -38,7 +34,7 @@ type Change = (AccountId, Option<(Reaction, CountedAs)>);
 
 /// Returns whether reactions may get rows of their own.
 pub(crate) fn is_enabled(database: &Database) -> bool {
-    database.features().level() >= LEVEL
+    database.features().level() >= ReactionCounts::LEVEL
 }
 
 /// The reactions to read for a message.
