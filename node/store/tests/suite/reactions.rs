@@ -10,11 +10,16 @@ use tim_core::conversation::{
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, Mid, Seq};
 use tim_core::inbox::Visibility;
+use tim_core::placement;
+use tim_core::repartition::{Done, Step};
+use tim_store::repair::{Findings, Options};
 use tim_store::{
     Database, Deletion, EntriesAfter, HistoryQuery, Keep, PageShape, Retention, Store, annotation, erase,
     history, load, retention,
 };
 
+use crate::repair::repair;
+use crate::repartition::{HALF, Split};
 use crate::replication::site::{Site, now_ns};
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
@@ -22,6 +27,7 @@ use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 on_every_engine!(
     reaction_writes_one_row_and_readers_get_counts_or_all,
     deletion_revocation_and_retention_remove_counted_reactions,
+    reaction_erased_during_a_cutover_leaves_an_empty_row,
 );
 
 const MEMBERS: usize = 41;
@@ -44,7 +50,10 @@ fn of_founder(room: &Room, operation: RoomOperation, body: Bytes) -> Submission 
 }
 
 pub(crate) async fn crowded(database: &Database) -> Room {
-    let mut room = Room::named("room");
+    crowd(database, Room::named("room")).await
+}
+
+async fn crowd(database: &Database, mut room: Room) -> Room {
     room.ask(database, "f", "f", RoomOperation::Create).await.unwrap();
     let pull = |number| room.submission(&account("f"), &member(number), RoomOperation::Pull, Bytes::new());
     let pulls = (0..MEMBERS).map(pull).collect();
@@ -72,6 +81,21 @@ async fn store(site: &Site, submissions: Vec<Submission>) {
 pub(crate) async fn first_row(database: &Database, room: &Room) -> Annotations {
     let found = annotation::read(database, &[((room.conversation, Seq(FIRST.0)), EPOCH)], 0).await;
     found.unwrap().remove(0).unwrap().unwrap().annotations
+}
+
+async fn erase_member(database: &Database, room: &Room, number: usize) {
+    let deletion = Deletion {
+        account: member(number),
+        begun_ms: 1,
+        sent: SentMessages::Erased,
+        foreign: false,
+        is_lost: false,
+    };
+    let mut behind = Some(Seq(0));
+    while let Some(seq) = behind {
+        let page = erase::entries(database, EPOCH, &room.conversation, &deletion, seq).await;
+        behind = page.unwrap().next;
+    }
 }
 
 async fn n_rows(fresh: &Fresh) -> String {
@@ -155,18 +179,7 @@ async fn deletion_revocation_and_retention_remove_counted_reactions(engine: Engi
     store(&site, reactions(&room, 0..10, SECOND, "!")).await;
     assert_eq!(n_rows(&fresh).await, "35");
 
-    let deletion = Deletion {
-        account: member(20),
-        begun_ms: 1,
-        sent: SentMessages::Erased,
-        foreign: false,
-        is_lost: false,
-    };
-    let mut behind = Some(Seq(0));
-    while let Some(seq) = behind {
-        let page = erase::entries(database, EPOCH, &room.conversation, &deletion, seq).await;
-        behind = page.unwrap().next;
-    }
+    erase_member(database, &room, 20).await;
     assert_eq!(n_rows(&fresh).await, "34");
     assert_eq!(first_row(database, &room).await.unlisted.by_text(), [("+", 32)]);
 
@@ -201,4 +214,43 @@ async fn deletion_revocation_and_retention_remove_counted_reactions(engine: Engi
         .await
         .unwrap();
     assert_eq!(n_rows(&fresh).await, "0");
+}
+
+async fn reaction_erased_during_a_cutover_leaves_an_empty_row(engine: Engine) {
+    let split = Split::new(engine, engine).await;
+    let site = Site::of(&split.node().await, "d0", EPOCH, 1);
+    let database = &site.database;
+    count_reactions(&site.store);
+    // During a cutover, the part of the range that stays accepts writes but no deletions.
+    let staying = (0..20)
+        .map(|number| Room::named(&format!("room-{number}")))
+        .find(|room| placement::slot(&room.conversation.0) < HALF);
+    let room = crowd(database, staying.unwrap()).await;
+    store(&site, reactions(&room, 0..MEMBERS, FIRST, "+")).await;
+    split.copied(&site.store).await;
+    assert_eq!(
+        split.step(&site.store, Step::Close { attempt: 1 }).await,
+        Done::Ok
+    );
+
+    erase_member(database, &room, 20).await;
+    assert_eq!(n_rows(&split.source).await, "33");
+    assert_eq!(first_row(database, &room).await.unlisted.by_text(), [("+", 32)]);
+    let all = Visibility::all();
+    let page = history::reaction_page(database, EPOCH, &room.conversation, &all, FIRST, None, MEMBERS);
+    let page = page.await.unwrap().unwrap();
+    assert_eq!(
+        BTreeSet::from_iter(page.reactions.into_iter().map(|(author, _)| author)),
+        BTreeSet::from_iter((0..MEMBERS).filter(|number| *number != 20).map(member))
+    );
+    assert_eq!(repair(database, Options::default()).await, Findings::default());
+
+    // A new reaction reuses the row, whose version keeps rising.
+    store(&site, reactions(&room, 20..21, FIRST, "!")).await;
+    let written_thrice = "SELECT COUNT(*) FROM tim_reaction WHERE version = 3";
+    assert_eq!(split.source.sql(written_thrice).await, "1");
+    assert_eq!(
+        first_row(database, &room).await.unlisted.by_text(),
+        [("+", 32), ("!", 1)]
+    );
 }
