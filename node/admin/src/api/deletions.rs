@@ -110,7 +110,8 @@ async fn begin(
 /// Permanently deletes an account.
 ///
 /// Logins are disabled and sessions are closed immediately. The running nodes then erase the account's data
-/// in the background. The call is idempotent, and the account ID is never reused.
+/// in the background, after `accounts.deletion.settle_seconds`.
+/// The call is idempotent, and the account ID is never reused.
 #[utoipa::path(delete, path = "/api/v1/accounts/{account}", tag = "accounts",
     operation_id = "deleteAccount", params(("account" = AccountRef, Path, description = "Account ID."), How),
     responses((status = 202, description = "The deletion has started.", body = Begun), OrProblem))]
