@@ -4,7 +4,7 @@ import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import Provider, { type ClientMetadata, type Configuration } from "oidc-provider";
+import Provider, { type ClientMetadata, type Configuration, interactionPolicy } from "oidc-provider";
 
 export interface ProviderClient {
   redirectUrls: string[];
@@ -44,6 +44,14 @@ function toMetadata([id, { redirectUrls, secret, backChannelUrl }]: [string, Pro
   };
 }
 
+/** The library fails with 500 if a session's account is gone. Real providers ask for a login. */
+function policy(): interactionPolicy.DefaultPolicy {
+  const prompts = interactionPolicy.base();
+  const check = new interactionPolicy.Check("no_account", "no account", "login_required", ({ oidc }) => !oidc.account);
+  prompts.get("login")?.checks.add(check);
+  return prompts;
+}
+
 function configuration(clients: Record<string, ProviderClient>, users: Map<string, User>): Configuration {
   return {
     clients: Object.entries(clients).map(toMetadata),
@@ -51,6 +59,7 @@ function configuration(clients: Record<string, ProviderClient>, users: Map<strin
     // The ports of one host share their cookies.
     cookies: { keys: ["for tests"], long: { sameSite: "lax" }, names: { session: `session-${randomUUID()}` } },
     claims: { openid: ["sub"], profile: ["name", "groups"], email: ["email"] },
+    interactions: { policy: policy() },
     pkce: { required: () => true },
     ttl: { AccessToken: 3600, Grant: 3600, IdToken: 3600, Interaction: 3600, RefreshToken: 3600, Session: 3600 },
     // Like Keycloak's, they end with the session.
