@@ -334,9 +334,10 @@ impl Deployment {
     /// Waits until all running data centres that are not retired see each other as `InSync` with nothing
     /// owed.
     ///
-    /// The backlog is sampled, so a write of the last moment may still be on its way. Wait for that write
-    /// itself.
+    /// A sample of the backlog can be late on real time. There, wait for the last write itself.
     pub async fn in_sync(&self) {
+        // The backlog is sampled twice a second, and an earlier sample misses the last writes.
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         let is_live = |site: usize| !self.sites[site].retired && !self.running(site).is_empty();
         for &(site, peer) in self
             .links
