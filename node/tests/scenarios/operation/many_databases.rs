@@ -19,9 +19,20 @@ async fn total(cluster: &TestCluster, metric: &str) -> u64 {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn sixty_four_idle_databases_share_their_polls_and_still_repair_a_lost_push() {
+async fn idle_databases_share_their_polls_and_still_repair_a_lost_push() {
+    Box::pin(check(24)).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_sixty_four_idle_databases_share_their_polls() {
+    Box::pin(check(64)).await;
+}
+
+/// Without sharing, each of the `databases` would be polled at least once a second.
+async fn check(databases: u64) {
     const SECONDS: u64 = 20;
-    let names: Vec<String> = (0..64).map(|number| format!("d{number}")).collect();
+    let names: Vec<String> = (0..databases).map(|number| format!("d{number}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let cluster = TestCluster::start(2, &names).await;
     let mut alice = cluster.person(0, "alice").await;
@@ -40,8 +51,8 @@ async fn sixty_four_idle_databases_share_their_polls_and_still_repair_a_lost_pus
     let after = counts().await;
     let [polls, leases] = [0, 1].map(|index| after[index] - before[index]);
     println!("{polls} journal reads among {leases} uses of a connection in {SECONDS} s");
-    assert!((1..=16 * SECONDS + 64).contains(&polls));
-    assert!((polls..=64 * SECONDS * 3 / 2).contains(&leases));
+    assert!((1..=16 * SECONDS + databases).contains(&polls));
+    assert!((polls..=16 * SECONDS + databases * SECONDS * 5 / 4).contains(&leases));
 
     cluster.cut(0, 1);
     for node in 0..2 {
