@@ -49,6 +49,9 @@ async fn users_of_the_same_name_chat_across_clusters() {
     other.client.close().await;
     net.kill(BETA);
     let second = one.send(&other.id, "second").await;
+    // The backlog is sampled, so `nothing_owed` could otherwise see a sample from before this message.
+    net.until(ALPHA, "a row is owed", |status| status["owed"] != 0)
+        .await;
     net.run(BETA).await;
     net.nothing_owed().await;
     other_owner = Owner::log_in(&net, BETA, ("alice", &owner.id)).await;
