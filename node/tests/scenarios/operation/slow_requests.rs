@@ -265,12 +265,10 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
         let id = sent.id.unwrap();
         let line = line_of_message(&cluster, node, "a request was slow", id).await;
 
-        let root = || {
-            let mut spans = collector.spans().into_iter();
-            spans.find(|span| span.attributes.get("messaging.message.id") == Some(&id.to_string()))
-        };
-        eventually("the trace", async || root().is_some()).await;
-        let root = root().unwrap();
+        // A slow delivery of the echo has the same ID, and the other node may export it first.
+        let id = id.to_string();
+        let root = collector.span("tim.frame message", |span| span.has("messaging.message.id", &id));
+        let root = root.await;
         assert_eq!(line["trace_id"], root.trace_id());
         let mut waits = collector.spans();
         waits.retain(|span| span.parent == root.id);
