@@ -197,7 +197,8 @@ test("a piece of a streamed message creates nodes only for the last block, and f
   expect(measure(() => shown.update(`${text}- done`, [], "fixed")).nodes).toBe(3);
 
   // On this clock a redraw takes a second, so the next piece waits. The stored message does not.
-  let now = performance.now();
+  // It starts after the pause of the last real redraw, which ends ten times its duration after it began.
+  let now = 10 * performance.now();
   performance.now = () => {
     now += 1000;
     return now;
