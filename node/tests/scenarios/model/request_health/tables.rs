@@ -62,14 +62,21 @@ pub(super) async fn start() -> (TestCluster, App, PushReceiver) {
 #[ignore = "slow"]
 async fn of_one_cluster() {
     let (cluster, mut app, _push) = Box::pin(start()).await;
-    for (table, line) in tables(&LOCAL) {
+    let tables = tables(&LOCAL);
+    for (index, (table, line)) in tables.iter().enumerate() {
         if line.actor == "me" {
             app.log_in().await;
         }
-        check(&cluster, &table, async || {
+        check(&cluster, table, async || {
             app.send(line.actor, line.request, &Values::new()).await;
         })
         .await;
+        // A success ends the streak, which a later table with this request would otherwise continue.
+        let later = &tables[index + 1..];
+        if later.iter().any(|(_, other)| other.request == line.request) {
+            let response = app.send(line.actor, line.request, &Values::new()).await;
+            assert!(response.is_success(), "{}: {response}", line.request);
+        }
     }
 }
 
