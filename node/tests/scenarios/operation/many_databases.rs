@@ -50,9 +50,11 @@ async fn check(databases: u64) {
     cluster.advance(Duration::from_secs(SECONDS)).await;
     let after = counts().await;
     let [polls, leases] = [0, 1].map(|index| after[index] - before[index]);
-    eprintln!("{polls} journal reads among {leases} uses of a connection in {SECONDS} s");
-    assert!((1..=16 * SECONDS + databases).contains(&polls));
-    assert!((polls..=16 * SECONDS + databases * SECONDS * 5 / 4).contains(&leases));
+    assert!((1..=16 * SECONDS + databases).contains(&polls), "{polls} polls");
+    assert!(
+        (polls..=16 * SECONDS + databases * SECONDS * 5 / 4).contains(&leases),
+        "{leases} leases"
+    );
 
     cluster.cut(0, 1);
     for node in 0..2 {
