@@ -20,6 +20,7 @@ use batch::Batch;
 use capacity::Gate;
 use resolver::{References, Resolver, Stop};
 use state::State;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
 use tim_catalogue::storage::SPACE_LEFT_TO_CHAT;
@@ -88,15 +89,22 @@ impl Importer {
         self.gate.admit(&self.runtime, bytes as u64).await?;
         let databases = &self.runtime.databases;
         let map = databases.map();
+        // A reserve serves its whole disk. One for each database would write gigabytes for a small import.
+        let mut covered = BTreeSet::new();
         for name in map.databases() {
-            // A database that is down fails only the records that need it.
-            if let Err(report) = databases.admit_bulk(name, bytes as u64).await
-                && *report.cause() == SPACE_LEFT_TO_CHAT
-            {
-                return Err(Error::Unavailable(
-                    &SPACE_LEFT_TO_CHAT,
-                    report.observed().to_owned(),
-                ));
+            if covered.contains(name) {
+                continue;
+            }
+            match databases.admit_bulk(name, bytes as u64).await {
+                Ok(()) => covered.extend(databases.sharing_disk_with(name)),
+                Err(report) if *report.cause() == SPACE_LEFT_TO_CHAT => {
+                    return Err(Error::Unavailable(
+                        &SPACE_LEFT_TO_CHAT,
+                        report.observed().to_owned(),
+                    ));
+                }
+                // A database that is down fails only the records that need it.
+                Err(_) => {}
             }
         }
         Ok(())

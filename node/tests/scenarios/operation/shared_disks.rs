@@ -1,7 +1,8 @@
-//! A copy fills the disk that its empty target shares with a serving database.
+//! Bulk work on databases that share a disk.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use crate::support::administered::Administered;
 use crate::support::database::{Kind, Server};
 use crate::support::person::{DIRECT_HISTORY, texts};
 use crate::support::repartition::{await_control_group, split_request, start, until};
@@ -101,4 +102,34 @@ async fn copy_within_one_file_system_gives_the_space_back() {
     let size = || std::fs::metadata(&files[1]).unwrap().len();
     let dsns = files.each_ref().map(|file| format!("sqlite:{}", file.display()));
     Box::pin(check(&disk, dsns, 50_000, size)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a database server"]
+async fn import_creates_one_reserve_for_the_databases_of_a_server() {
+    let server = Server::start(Kind::Postgres).unwrap();
+    let names = [(); 2].map(|()| server.create_database().unwrap());
+    let cluster = TestCluster::prepare(1, &["d0", "d1"]).steady();
+    for (name, database) in ["d0", "d1"].iter().zip(&names) {
+        let file = cluster.directory.path().join("dsn").join(name);
+        replace_file(&file, &server.dsn(database));
+    }
+    let it = Box::pin(Administered::start_on(cluster, "")).await;
+    let is_named = |status: &serde_json::Value| status["databases"][1]["sharesDiskWith"][0] == "d0";
+    it.cluster.until_status(0, "the shared disk", is_named).await;
+
+    // The padding makes the batch large enough to need a reserve.
+    let padding = " ".repeat(30_000);
+    let line = |number| format!(r#"{{"type":"account",{padding}"account":{{"name":"user{number}"}}}}"#);
+    let body = Vec::from_iter((0..10).map(line)).join("\n");
+    let import = it
+        .cluster
+        .admin_send(0, &it.admin, ("POST", "/import"), body.as_bytes());
+    let (status, result) = Box::pin(import).await;
+    assert_eq!(status, 200, "{result}");
+
+    let count = "SELECT COUNT(*) FROM pg_class WHERE relname = 'space_reserve'";
+    let mut reserves = names.each_ref().map(|name| server.sql_in(name, count).unwrap());
+    reserves.sort();
+    assert_eq!(reserves, ["0", "1"]);
 }
