@@ -236,7 +236,7 @@ entities! {
         unique: "tim_host_hosted"(hosted, account, slot) over Where("hosted = 1"),
     }
 
-    /// The other clusters of the network, and one row with the directory's peers.
+    /// The other clusters of the network, and records about their guests.
     Peer, peer, PEER = "tim_peer" {
         key: { slot: RowSlot, peer: KeyedId },
         columns: { sealed: Sealed },
@@ -428,5 +428,12 @@ entities! {
         key: { slot: RowSlot, conversation: KeyedId, seq: i64, pseudonym: KeyedId },
         columns: { sealed: Sealed },
         code: 190, layout: ByKey, invalidates: UncachedUserData,
+    }
+
+    /// One row with the addresses of the peers of the federation's directory, saved for its next start.
+    RoutingTable, routing_table, ROUTING_TABLE = "tim_routing_table" {
+        key: { slot: RowSlot, id: KeyedId },
+        columns: { sealed: Sealed },
+        code: 155, layout: ByKey, invalidates: Nothing,
     }
 }

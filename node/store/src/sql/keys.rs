@@ -258,7 +258,7 @@ impl StorageKeys {
         self.keyed(b"push notice", &[&conversation.0, sender.as_bytes()])
     }
 
-    /// The key of a row in `tim_peer`.
+    /// The key of a row in `tim_peer` or `tim_routing_table`.
     pub(crate) fn peer_cluster(&self, id: &[u8]) -> RowKey {
         self.keyed(b"peer cluster", &[id])
     }

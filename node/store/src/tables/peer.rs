@@ -1,8 +1,10 @@
 //! Other clusters of the network: their newest records and keys, the addresses that are hosted for each
 //! partner, and the directory's peers for the next start.
 
+mod directory;
 mod guest;
 
+pub use directory::{DIRECTORY_PEERS_ID, directory_peers, put_directory_peers};
 pub use guest::{
     PushDelegation, VapidToken, deleted_guest_id, lowest_key_version, push_delegation, push_delegation_id,
     put_push_delegation, raise_lowest_key_version,
@@ -24,9 +26,6 @@ use crate::sql::seal::Place;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 
-/// The ID that places the row with the directory's peers. No cluster has an ID of this length.
-pub const DIRECTORY_PEERS_ID: &[u8] = b"directory peers";
-
 /// This cluster's row for another cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peer {
@@ -46,10 +45,6 @@ type Decode<T> = fn(Fields<'_>) -> postcard::Result<T>;
 
 fn decode_peer(mut fields: Fields<'_>) -> postcard::Result<Contents> {
     Ok((fields.required()?, fields.required()?, fields.added()?))
-}
-
-fn decode_directory_peers(mut fields: Fields<'_>) -> postcard::Result<Vec<String>> {
-    fields.required()
 }
 
 fn decode_guests(mut fields: Fields<'_>) -> postcard::Result<BTreeSet<Address>> {
@@ -116,31 +111,6 @@ pub async fn change(
                 }
             }
             Ok(after)
-        })
-        .await
-}
-
-/// Returns the addresses of the directory's peers. `epoch` is that of [`DIRECTORY_PEERS_ID`].
-pub async fn directory_peers(database: &Database, epoch: Epoch) -> Result<Vec<String>, StoreError> {
-    read_peer_row(database, epoch, DIRECTORY_PEERS_ID, decode_directory_peers).await
-}
-
-/// Replaces the addresses of the directory's peers. Safe to repeat.
-pub async fn put_directory_peers(
-    database: &Database,
-    epoch: Epoch,
-    peers: &[String],
-) -> Result<(), StoreError> {
-    database
-        .transact(Access::Write, async |transaction| {
-            let id = DIRECTORY_PEERS_ID;
-            transaction.admit_one(id, epoch, Access::Write).await?;
-            let (before, version) =
-                peer_row(transaction, id, transaction.row_lock(), decode_directory_peers).await?;
-            if before != peers {
-                write_peer_row(transaction, id, &peers, version).await?;
-            }
-            Ok(())
         })
         .await
 }

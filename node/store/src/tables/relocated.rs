@@ -10,7 +10,8 @@ use tim_core::id::Slot;
 
 use crate::sql::column::{Flag, KeyedId, RowSlot, Sealed};
 use crate::sql::entity::{
-    EXPIRING_RECORD, ExpiringRecord, REMOTE_USAGE, RemoteUsage, STORAGE_BUDGET, StorageBudget, Token,
+    EXPIRING_RECORD, ExpiringRecord, PEER, Peer, REMOTE_USAGE, ROUTING_TABLE, RemoteUsage, RoutingTable,
+    STORAGE_BUDGET, StorageBudget, Token,
 };
 use crate::sql::error::StoreError;
 use crate::sql::model::Model;
@@ -226,6 +227,48 @@ impl Relocated for StorageBudget {
             subject: KeyedId(account),
             item: KeyedId(item),
             bytes: 0,
+            sealed,
+            version: self.version,
+        })
+    }
+}
+
+/// A row of `tim_peer`, under a key that no cluster has.
+impl Relocated for RoutingTable {
+    type Old = Peer;
+
+    fn old_key(_: &Database, key: Self::Key) -> <Peer as Model>::Key {
+        key
+    }
+
+    fn from_old(database: &Database, (_, id): Self::Key, old: Peer) -> Result<Self, StoreError> {
+        let keys = [&id];
+        let sealed = reencrypt(
+            database,
+            old.sealed,
+            place(&PEER, &keys),
+            place(&ROUTING_TABLE, &keys),
+        )?;
+        Ok(Self {
+            slot: old.slot,
+            id: old.peer,
+            sealed,
+            version: old.version,
+        })
+    }
+
+    fn into_old(self, database: &Database) -> Result<Peer, StoreError> {
+        let id = self.id.0;
+        let keys = [&id];
+        let sealed = reencrypt(
+            database,
+            self.sealed,
+            place(&ROUTING_TABLE, &keys),
+            place(&PEER, &keys),
+        )?;
+        Ok(Peer {
+            slot: self.slot,
+            peer: self.id,
             sealed,
             version: self.version,
         })

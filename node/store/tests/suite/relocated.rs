@@ -3,7 +3,7 @@
 use futures::future::{join, join_all};
 use tim_core::budget::{Charge, Purpose, Usage};
 use tim_store::expiring_record::{self, Counter, CreationRecord, ExpiringRecord};
-use tim_store::{Database, DeletedId, budget, erase, migration, token, withdrawals};
+use tim_store::{Database, DeletedId, budget, erase, migration, peer, token, withdrawals};
 use tokio::sync::mpsc;
 
 use crate::jobs::expire;
@@ -12,6 +12,7 @@ use crate::support::{EPOCH, Engine, Fresh, account, on_every_engine};
 
 on_every_engine!(
     row_moves_with_its_first_write_at_level_8,
+    directory_peers_move_with_their_first_change_at_level_8,
     nodes_of_both_levels_create_one_row,
     creation_record_is_dismissed_by_either_release,
     replayed_dismissal_spares_a_later_record,
@@ -107,6 +108,30 @@ async fn row_moves_with_its_first_write_at_level_8(engine: Engine) {
     let deleted = erase::finish_deletion(&raised, EPOCH, &alice, DeletedId::Free);
     deleted.await.unwrap();
     assert_eq!(rows(&fresh).await, [0; 4]);
+}
+
+async fn directory_peers_move_with_their_first_change_at_level_8(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let held = fresh.node().await;
+    let raised = fresh.newest_node().await;
+    // The last writer has not learnt of the level yet, and follows the row.
+    for (writer, address, old_rows, own_rows) in [
+        (&held, "a", "1", "0"),
+        (&held, "b", "1", "0"),
+        (&raised, "c", "0", "1"),
+        (&held, "d", "0", "1"),
+    ] {
+        let peers = [address.to_owned()];
+        peer::put_directory_peers(writer, EPOCH, &peers).await.unwrap();
+        assert_eq!(fresh.sql("SELECT COUNT(*) FROM tim_peer").await, old_rows);
+        assert_eq!(
+            fresh.sql("SELECT COUNT(*) FROM tim_routing_table").await,
+            own_rows
+        );
+        for reader in [&held, &raised] {
+            assert_eq!(peer::directory_peers(reader, EPOCH).await.unwrap(), peers);
+        }
+    }
 }
 
 async fn nodes_of_both_levels_create_one_row(engine: Engine) {

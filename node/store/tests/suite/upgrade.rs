@@ -178,7 +178,7 @@ async fn every_older_schema_is_upgraded(engine: Engine) {
 }
 
 /// Every table that may hold rows, except `tim_migration`.
-const TABLES: [&str; 52] = [
+const TABLES: [&str; 53] = [
     "binding",
     "bootstrap",
     "fence",
@@ -231,6 +231,7 @@ const TABLES: [&str; 52] = [
     "file_usage",
     "search_filter",
     "reaction",
+    "routing_table",
 ];
 
 async fn count_rows(fresh: &Fresh) -> usize {

@@ -316,6 +316,7 @@ mod tests {
                 "tim_push",
                 "tim_remote_usage",
                 "tim_report",
+                "tim_routing_table",
                 "tim_search_filter",
                 "tim_segment_account",
                 "tim_segment_progress",
