@@ -1,6 +1,7 @@
 //! The queries of the conversation list.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 
 use rand::rngs::StdRng;
@@ -9,8 +10,8 @@ use tim_core::conversation::{MemberStateChange, Operation, RoomOperation, Submis
 use tim_core::id::{AccountId, DeviceClass, Epoch, Mid};
 use tim_core::inbox::Summary;
 use tim_store::{
-    ClassEntry, Database, InboxDetails, InboxQuery, ListEntry, Listed, ListedConversation, MemberStateId,
-    erase, inbox, roster,
+    ClassEntry, Database, InboxDetails, InboxList, InboxQuery, ListEntry, Listed, ListedConversation,
+    MemberStateId, erase, inbox, roster,
 };
 
 use crate::member_state::{self, ship_states};
@@ -20,6 +21,7 @@ use crate::support::{EPOCH, Engine, Fresh, Pair, account, on_every_engine, submi
 
 on_every_engine!(
     cached_list_equals_the_stored_one,
+    long_cached_list_reads_only_keys_and_missing_rows,
     previews_and_unread_counts_follow_the_log,
     shared_call_equals_one_call_per_account,
     replicated_conversation_is_scanned_by_mid,
@@ -98,6 +100,73 @@ async fn cached_list_equals_the_stored_one(engine: Engine) {
     let unchanged = inbox::list(&database, EPOCH, &me, Some(&list)).await.unwrap();
     assert!(Arc::ptr_eq(&list, &unchanged));
     assert!(inbox::list(&database, Epoch(0), &me, Some(&list)).await.is_err());
+}
+
+async fn list_peers(database: &Database, me: &AccountId, numbers: Range<u32>) {
+    let entries = Vec::from_iter(numbers.map(|number| {
+        let pair = Pair::new(&format!("peer{number}"), me.as_str());
+        ListEntry {
+            account: me.clone(),
+            epoch: EPOCH,
+            listed: ListedConversation {
+                conversation: pair.id,
+                what: Listed::Direct(pair.one),
+            },
+        }
+    }));
+    roster::list_conversations(database, &entries).await.unwrap();
+}
+
+/// Updates a cached list, and compares it with the stored one. Returns how many more rows that has received
+/// than the confirmation of an unchanged list.
+async fn update(database: &Database, me: &AccountId, list: &mut Arc<InboxList>) -> u64 {
+    let before = database.rows_received();
+    let updated = inbox::list(database, EPOCH, me, Some(&*list)).await.unwrap();
+    let between = database.rows_received();
+    let confirmed = inbox::list(database, EPOCH, me, Some(&updated)).await.unwrap();
+    let rows = (between - before) - (database.rows_received() - between);
+    let stored = inbox::list(database, EPOCH, me, None).await.unwrap();
+    assert_eq!(updated.unpack(), stored.unpack());
+    assert_eq!(confirmed.unpack(), stored.unpack());
+    *list = updated;
+    rows
+}
+
+async fn long_cached_list_reads_only_keys_and_missing_rows(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    let me = account("me");
+    list_peers(&database, &me, 0..260).await;
+    // A login caches its list without the hash of the keys.
+    let stored = inbox::list(&database, EPOCH, &me, None).await.unwrap();
+    let mut list = Arc::new(inbox::to_list(&database, &stored.unpack()));
+
+    // On a server, a further statement also checks the fence again.
+    list_peers(&database, &me, 260..261).await;
+    let for_one = update(&database, &me, &mut list).await;
+    list_peers(&database, &me, 261..263).await;
+    assert_eq!(update(&database, &me, &mut list).await, for_one + 1);
+
+    let removed = Pair::new("peer0", "me").id;
+    erase::remove_listing(&database, EPOCH, &me, &removed)
+        .await
+        .unwrap();
+    assert_eq!(update(&database, &me, &mut list).await, 0);
+    assert_eq!(list.ids().len(), 262);
+
+    list_peers(&database, &me, 0..1).await;
+    let class = ClassEntry {
+        account: me.clone(),
+        epoch: EPOCH,
+        class: DeviceClass(1),
+    };
+    roster::list_classes(&database, &[class]).await.unwrap();
+    assert_eq!(update(&database, &me, &mut list).await, for_one + 1);
+
+    // These are too many to read by their keys.
+    list_peers(&database, &me, 263..520).await;
+    update(&database, &me, &mut list).await;
+    assert_eq!(list.ids().len(), 520);
 }
 
 async fn summary(database: &Database, pair: &Pair) -> Summary {

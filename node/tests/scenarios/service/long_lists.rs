@@ -69,6 +69,14 @@ impl Conversation {
         Self::new(sender, chats)
     }
 
+    async fn room(service: &Service, alice: &Principal, number: usize) -> Self {
+        let founder = user(service, &format!("founder{number}")).await;
+        let room = create_room(service, &founder).await;
+        let join = membership(&room, RoomOperation::Join, None);
+        service.send_path.submit(alice, join).await.unwrap();
+        Self::new(founder, [Chat::Room(room.clone()), Chat::Room(room)])
+    }
+
     async fn post(&mut self, service: &Service, said: &str, mentions_alice: bool) {
         let mut message = text(&self.chats[0], said);
         if mentions_alice {
@@ -98,12 +106,7 @@ impl<'a> Scene<'a> {
         let direct = (ROOMS..LONG_LIST_MIN).map(|number| Conversation::direct(&service, &alice, number));
         let mut conversations = join_all(direct).await;
         for number in 0..ROOMS {
-            let founder = user(&service, &format!("founder{number}")).await;
-            let room = create_room(&service, &founder).await;
-            let join = membership(&room, RoomOperation::Join, None);
-            service.send_path.submit(&alice, join).await.unwrap();
-            let chats = [Chat::Room(room.clone()), Chat::Room(room)];
-            conversations.insert(0, Conversation::new(founder, chats));
+            conversations.insert(0, Box::pin(Conversation::room(&service, &alice, number)).await);
         }
         for some in conversations.chunks_mut(64) {
             join_all(some.iter_mut().map(|one| one.post(&service, "hello", false))).await;
@@ -173,7 +176,8 @@ impl<'a> Scene<'a> {
         let accounts = &self.service.accounts;
         let alice = &self.alice.account;
         let mut joined = accounts.joined_rooms(alice).await.unwrap();
-        assert_eq!(joined.len(), ROOMS);
+        let is_room = |one: &&Conversation| matches!(one.chats[1], Chat::Room(_));
+        assert_eq!(joined.len(), self.conversations.iter().filter(is_room).count());
         assert!(accounts.blocked_rooms(alice).await.unwrap().is_empty());
 
         let room = joined.remove(0);
@@ -223,8 +227,23 @@ impl<'a> Scene<'a> {
 
     /// Makes one change, which every kind of request must show.
     async fn step(&mut self, step: u64) {
+        let sent = Box::pin(self.change(step)).await;
+        Box::pin(self.check(step, sent)).await;
+    }
+
+    /// A step in which Alice joins a new room, and is mentioned there.
+    async fn join_a_room(&mut self, step: u64) {
+        let mut room = Box::pin(Conversation::room(&self.service, &self.alice, ROOMS)).await;
+        let said = format!("step {step}");
+        room.post(&self.service, &said, true).await;
+        self.conversations.insert(0, room);
+        Box::pin(self.check(step, Some((said, true)))).await;
+    }
+
+    /// Checks every kind of request after a step. `sent` is as the result of [`Self::change`].
+    async fn check(&mut self, step: u64, sent: Option<(String, bool)>) {
         let mut undelivered = Vec::new();
-        if let Some((said, is_mention)) = Box::pin(self.change(step)).await {
+        if let Some((said, is_mention)) = sent {
             undelivered.push(said.clone());
             if is_mention {
                 self.newest_mention = Some(said.clone());
@@ -241,6 +260,18 @@ impl<'a> Scene<'a> {
             assert_eq!(&first, expected, "{operation} in step {step}");
         }
         assert_eq!(self.backlog().await, undelivered, "step {step}");
+    }
+
+    /// Compares the cached list with a read that uses no cache.
+    async fn compare_with_stored_list(&self) {
+        let runtime = &self.service.runtime;
+        let (list, _) = runtime.current_list(&self.alice.account).await.unwrap();
+        let mut cached = list.unpack().conversations;
+        cached.sort();
+        assert_eq!(
+            cached,
+            runtime.databases.listed(&self.alice.account).await.unwrap()
+        );
     }
 
     /// Erases the newest customer, whose message is unread.
@@ -320,6 +351,8 @@ async fn long_list_shows_every_change_and_reads_nothing_else() {
     for step in 0..15 {
         Box::pin(scene.step(step)).await;
     }
+    Box::pin(scene.join_a_room(15)).await;
+    Box::pin(scene.compare_with_stored_list()).await;
 
     // Background jobs receive rows too, so one quiet attempt suffices.
     eventually("all requests together read less than the list", async || {

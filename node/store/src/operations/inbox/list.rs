@@ -9,7 +9,7 @@ use tim_core::id::{AccountId, ConversationId, DeviceClass, Epoch, MAX_NAME_BYTES
 use tim_core::inbox::Key;
 use tim_core::placement;
 
-use crate::sql::entity::ACCOUNT_CONVERSATION;
+use crate::sql::entity::{ACCOUNT_CONVERSATION, AccountConversation};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::keys::RowKey;
@@ -23,6 +23,8 @@ use crate::tables::roster::{AccountList, CONVERSATION, DEVICE_CLASS, Listed, Lis
 /// A cached list up to this length is read whole, which costs less than a second round trip if it has
 /// changed.
 const SHORT_ROWS_MAX: usize = 256;
+/// The most rows that are read by their keys. If a cached list lacks more, it is read whole.
+const MISSING_ROWS_MAX: usize = 256;
 
 /// The index alone answers this, because it includes the rows that are not conversations.
 const KEYS: Packed<0, 1> = Packed {
@@ -201,7 +203,8 @@ pub fn to_list(database: &Database, list: &AccountList) -> InboxList {
 }
 
 /// Returns an account's current list. `known` is an earlier result for that account, from any database. It is
-/// returned if it is still current, and otherwise only the new rows are decrypted.
+/// returned if it is still current, and otherwise only the new rows are decrypted. Of a long list, only the
+/// keys and the new rows are read.
 pub async fn list(
     database: &Database,
     epoch: Epoch,
@@ -216,63 +219,137 @@ pub async fn list(
                 .await?;
             let engine = database.engine();
             if let Some(known) = known
-                && known.stored.is_some()
                 && known.rows.len() > SHORT_ROWS_MAX
+                && let Some(list) = Box::pin(update(database, transaction, account, known)).await?
             {
-                let rows = list_rows(transaction, account, &KEYS.list(engine)).await?;
-                let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
-                if Some(placement::hash(&stored)) == known.stored {
-                    return Ok(Arc::clone(known));
-                }
+                return Ok(list);
             }
             let rows = list_rows(transaction, account, &ROWS.list(engine)).await?;
             let rows = ROWS.read(engine, &rows).map_err(error)?;
             if let Some(known) = known.filter(|known| known.stored == Some(placement::hash(&rows.bytes[0]))) {
                 return Ok(Arc::clone(known));
             }
-            let known = known.map(|known| known.conversations()).unwrap_or_default();
-            let list = decrypt_list(database, account, rows, &known)?;
+            let list = decrypt_list(database, account, rows, known.map(Arc::as_ref))?;
             Ok(Arc::new(list))
         })
         .await
+}
+
+/// Returns the current list from the stored keys and the rows that `known` lacks, or `None` if it must be
+/// read whole.
+async fn update(
+    database: &Database,
+    transaction: &Transaction,
+    account: &AccountId,
+    known: &Arc<InboxList>,
+) -> Result<Option<Arc<InboxList>>, StoreError> {
+    let error = |error| database.error(error);
+    let engine = database.engine();
+    let rows = list_rows(transaction, account, &KEYS.list(engine)).await?;
+    let [stored] = KEYS.read(engine, &rows).map_err(error)?.bytes;
+    if known.stored == Some(placement::hash(&stored)) {
+        return Ok(Some(Arc::clone(known)));
+    }
+    let slot = placement::slot(account.as_bytes());
+    let mut list = ListBuilder::new(database, account, Some(known.as_ref()));
+    let mut missing = Vec::new();
+    let mut keys = &stored[..];
+    while !keys.is_empty() {
+        let row = take_key(&mut keys).map_err(error)?;
+        if !list.add_known(&row) {
+            missing.push((slot, list.owner, row));
+        }
+    }
+    if missing.len() > MISSING_ROWS_MAX {
+        return Ok(None);
+    }
+    if !missing.is_empty() {
+        let found = transaction.find_all::<AccountConversation>(&missing).await?;
+        // A row has been deleted since the keys were read. If it returned, their hash would confirm a list
+        // without it.
+        if found.len() != missing.len() {
+            return Ok(None);
+        }
+        for ((_, _, row), found) in found {
+            list.add_stored(&row, found.listed.into(), found.sealed)?;
+        }
+    }
+    Ok(Some(Arc::new(list.finish(&stored))))
 }
 
 fn decrypt_list(
     database: &Database,
     account: &AccountId,
     Unpacked { rows, bytes }: Unpacked<2, 2>,
-    known: &[(InboxKey, ListedConversation)],
+    known: Option<&InboxList>,
 ) -> Result<InboxList, StoreError> {
-    let owner = database.keys().account(account);
     let error = |error| database.error(error);
-    let known: HashMap<RowKey, _> = known.iter().map(|one| (one.0.row, one)).collect();
     let [stored, sealed] = bytes;
     let mut keys = &stored[..];
     let mut sealed = &sealed[..];
-    let mut conversations = Vec::with_capacity(rows.len());
-    let mut classes: Vec<DeviceClass> = Vec::new();
+    let mut list = ListBuilder::new(database, account, known);
     for [listed, length] in rows {
         let row = take_key(&mut keys).map_err(error)?;
         let sealed = take(&mut sealed, length).map_err(error)?;
+        if !list.add_known(&row) {
+            list.add_stored(&row, listed, sealed.to_vec())?;
+        }
+    }
+    Ok(list.finish(&stored))
+}
+
+/// Collects a list from an earlier one and from stored rows.
+struct ListBuilder<'a> {
+    database: &'a Database,
+    owner: RowKey,
+    /// The conversations of the earlier list that have not been added.
+    known: HashMap<RowKey, (InboxKey, ListedConversation)>,
+    conversations: Vec<(InboxKey, ListedConversation)>,
+    classes: Vec<DeviceClass>,
+}
+
+impl<'a> ListBuilder<'a> {
+    fn new(database: &'a Database, account: &AccountId, known: Option<&InboxList>) -> Self {
+        let known = known.map(InboxList::conversations).unwrap_or_default();
+        Self {
+            database,
+            owner: database.keys().account(account),
+            conversations: Vec::with_capacity(known.len()),
+            known: known.into_iter().map(|one| (one.0.row, one)).collect(),
+            classes: Vec::new(),
+        }
+    }
+
+    /// Adds a row's conversation if the earlier list has it, and returns whether it does.
+    fn add_known(&mut self, row: &RowKey) -> bool {
+        let Some(known) = self.known.remove(row) else {
+            return false;
+        };
+        self.conversations.push(known);
+        true
+    }
+
+    fn add_stored(&mut self, row: &RowKey, listed: i64, sealed: Vec<u8>) -> Result<(), StoreError> {
+        let database = self.database;
         let place = Place {
             table: &ACCOUNT_CONVERSATION,
             column: "sealed",
-            keys: &[&owner, &row],
+            keys: &[&self.owner, row],
         };
-        if let Some(&one) = known.get(&row) {
-            conversations.push(one.clone());
-        } else if listed == i64::from(CONVERSATION) {
-            let listed: ListedConversation = database.decrypt(place, sealed.to_vec())?;
-            conversations.push((key(database, listed.conversation), listed));
+        if listed == i64::from(CONVERSATION) {
+            let listed: ListedConversation = database.decrypt(place, sealed)?;
+            self.conversations
+                .push((key(database, listed.conversation), listed));
         } else if listed == i64::from(DEVICE_CLASS) {
-            classes.push(database.decrypt(place, sealed.to_vec())?);
+            self.classes.push(database.decrypt(place, sealed)?);
         }
+        Ok(())
     }
-    Ok(InboxList::new(
-        Some(placement::hash(&stored)),
-        conversations,
-        &classes,
-    ))
+
+    /// `stored` holds the keys of all stored rows.
+    fn finish(self, stored: &[u8]) -> InboxList {
+        InboxList::new(Some(placement::hash(stored)), self.conversations, &self.classes)
+    }
 }
 
 /// Rows come in index order. In any other order, the list would only be read again.
