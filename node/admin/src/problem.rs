@@ -68,6 +68,17 @@ impl Problem {
         }
     }
 
+    /// Says that the invalid field belongs to the object at `path`.
+    pub(super) fn within(self, path: &str) -> Self {
+        let Some(field) = &self.field else { return self };
+        let observed = format!("{path}.{}", self.report.observed());
+        Self {
+            field: Some(format!("{path}.{field}")),
+            report: Report::new(self.report.cause(), observed).with_remedy(self.report.remedy()),
+            ..self
+        }
+    }
+
     pub(super) fn no_such_account() -> Self {
         let observed = "no account has this ID or name";
         Self::new(StatusCode::NOT_FOUND, &causes::NO_SUCH_ACCOUNT, observed)

@@ -7,6 +7,8 @@ use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse as _, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -19,6 +21,9 @@ use tim_store::AccountRow;
 
 /// The query parameter that requests names in the response to a request that has none.
 pub(crate) const WANTS_NAMES: &str = "names";
+
+/// Marks a name in base64url. A proxy may decode `%2F` and resolve `..`, but it rewrites none of that.
+const ENCODED_PREFIX: &str = "name64:";
 
 /// Set once a request has asked for names in its response. The route puts it into the extensions.
 #[derive(Debug, Clone, Default)]
@@ -45,11 +50,24 @@ pub(super) enum Named {
     Free(AccountId),
 }
 
-/// Returns the name in `name:NAME`.
-pub(crate) fn parse<'a>(field: &str, text: &'a str) -> Result<&'a str, Problem> {
-    let name = text.strip_prefix(PREFIX);
-    let name = name.ok_or_else(|| Problem::field(field, "must be name:NAME, with your own name for it"))?;
-    check(field, name).map(|()| name)
+/// Returns the name in `name:NAME` or `name64:BASE64URL`.
+pub(crate) fn parse(field: &str, text: &str) -> Result<String, Problem> {
+    let observed = "must be name:NAME, with your own name for it, or name64: and that name in base64url";
+    let name = name_in(text).ok_or_else(|| Problem::field(field, observed))?;
+    check(field, &name)?;
+    Ok(name)
+}
+
+fn name_in(text: &str) -> Option<String> {
+    let Some(encoded) = text.strip_prefix(ENCODED_PREFIX) else {
+        return text.strip_prefix(PREFIX).map(str::to_owned);
+    };
+    let bytes = URL_SAFE_NO_PAD.decode(encoded.trim_end_matches('=')).ok()?;
+    String::from_utf8(bytes).ok().filter(|name| !name.is_empty())
+}
+
+fn is_name(text: &str) -> bool {
+    name_in(text).is_some()
 }
 
 pub(crate) fn check(field: &str, name: &str) -> Result<(), Problem> {
@@ -80,10 +98,7 @@ impl Names {
             Some("false") | None => false,
             Some(_) => return Err(Problem::field(WANTS_NAMES, "must be true or false")),
         };
-        let has_name = path
-            .iter()
-            .chain(&query)
-            .any(|(_, text)| text.starts_with(PREFIX));
+        let has_name = path.iter().chain(&query).any(|(_, text)| is_name(text));
         let names = Self {
             service: Arc::clone(service),
             tenant: tenant.cloned(),
@@ -120,7 +135,7 @@ impl Names {
     /// Returns the ID of a room's name, or `None` if the text is no name.
     #[crate::boxed]
     pub(super) async fn room(&self, field: &str, text: &str) -> Result<Option<RoomId>, Problem> {
-        if !text.starts_with(PREFIX) {
+        if !is_name(text) {
             return Ok(None);
         }
         self.add_to_response();
@@ -133,14 +148,14 @@ impl Names {
         {
             return Ok(None);
         }
-        Ok(Some(names::room_id(runtime, parse(field, text)?, domain)?))
+        Ok(Some(names::room_id(runtime, &parse(field, text)?, domain)?))
     }
 
     /// Takes each text with its field, and resolves those that are names. Fails if a user has registered one.
     #[crate::boxed]
     pub(super) async fn accounts(&self, texts: &[(&str, &str)]) -> Result<BTreeMap<String, Named>, Problem> {
         let mut texts = texts.to_vec();
-        texts.retain(|(_, text)| text.starts_with(PREFIX));
+        texts.retain(|(_, text)| is_name(text));
         let mut resolved = BTreeMap::new();
         if texts.is_empty() {
             return Ok(resolved);
@@ -161,7 +176,7 @@ impl Names {
         let service = &self.service;
         let mut names = Vec::with_capacity(texts.len());
         for (field, text) in texts {
-            names.push(service.accounts.named(parse(field, text)?, domain)?);
+            names.push(service.accounts.named(&parse(field, text)?, domain)?);
         }
         let ids: Vec<AccountId> = names.iter().map(|name| name.id.clone()).collect();
         let rows = service.accounts.records.current_rows(&ids).await?;

@@ -16,13 +16,15 @@ use tim_core::id::{AccountId, RoomId};
 use tim_node_service::messenger::Chat;
 use utoipa::ToSchema;
 
-/// An account ID. An administrator can also write `name:NAME`, with a login name or the subject of a JWT.
+/// An account ID. An administrator can also write `name:NAME`, with a login name or the subject of a JWT,
+/// or `name64:` and the name in base64url.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(examples("name:alice"))]
 pub struct AccountRef(pub(super) String);
 
-/// A room ID. An administrator can also write `name:NAME`, with the name of a declared or imported room.
+/// A room ID. An administrator can also write `name:NAME`, with the name of a declared or imported room,
+/// or `name64:` and the name in base64url.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(examples("name:order-1001"))]

@@ -73,7 +73,7 @@ pub(super) struct Password {
 }
 
 /// An account profile. An update replaces the fields it includes and leaves the rest unchanged. It is
-/// refused if it includes a read-only field.
+/// refused if it would change a read-only field.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Profile {
@@ -132,23 +132,60 @@ pub(super) struct LoginToken {
 }
 
 impl Profile {
-    /// Returns the fields to store. It refuses those that only the server sets.
-    pub(super) fn into_update(self) -> Result<TimUserBean, Problem> {
+    /// [`Self::into_update`] for an account that may exist. It reads the account only if it must.
+    pub(super) async fn update_of<N>(
+        self,
+        caller: &Caller<N>,
+        account: &AccountId,
+    ) -> Result<TimUserBean, Problem> {
+        let mut stored = Self::default();
+        if self.has_read_only() && !caller.visible(vec![account.clone()]).await?.is_empty() {
+            match operations::profile(&caller.service, account).await {
+                Ok(found) => stored = found.into(),
+                Err(problem) if problem.status() == StatusCode::NOT_FOUND => {}
+                Err(problem) => return Err(problem),
+            }
+        }
+        self.into_update(&stored)
+    }
+
+    fn has_read_only(&self) -> bool {
+        let mut keys = self.extend.iter().flat_map(BTreeMap::keys);
+        self.bot.or(self.name_locked).or(self.deactivated).is_some()
+            || self.handle.is_some()
+            || keys.any(|key| SERVER_KEYS.contains(&key.as_str()))
+    }
+
+    /// Returns the refusal of the first value that only the server sets and that differs from the stored one.
+    /// Equal values pass, so that a program can send back what it has read.
+    fn read_only_change(&self, stored: &Self) -> Option<Problem> {
+        let differs = |given: Option<bool>, now: Option<bool>| given == Some(now != Some(true));
         let read_only = [
-            ("bot", self.bot.is_some()),
-            ("handle", self.handle.is_some()),
-            ("nameLocked", self.name_locked.is_some()),
-            ("deactivated", self.deactivated.is_some()),
+            ("bot", differs(self.bot, stored.bot)),
+            ("handle", self.handle.is_some() && self.handle != stored.handle),
+            ("nameLocked", differs(self.name_locked, stored.name_locked)),
+            ("deactivated", differs(self.deactivated, stored.deactivated)),
         ];
-        if let Some((field, _)) = read_only.into_iter().find(|(_, is_given)| *is_given) {
+        if let Some((field, _)) = read_only.into_iter().find(|(_, is_changed)| *is_changed) {
             let observed = "only the server sets it; leave it out. To keep users from changing their \
                 profiles, set accounts.editable_profile_fields";
-            return Err(Problem::field(field, observed));
+            return Some(Problem::field(field, observed));
         }
-        let mut keys = self.extend.iter().flat_map(BTreeMap::keys);
-        if let Some(key) = keys.find(|key| SERVER_KEYS.contains(&key.as_str())) {
-            let observed = format!("only the server sets the key {key}; leave it out");
-            return Err(Problem::field("extend", &observed));
+        let (key, _) = self.extend.as_ref()?.iter().find(|(key, value)| {
+            let now = stored.extend.as_ref().and_then(|extend| extend.get(key.as_str()));
+            SERVER_KEYS.contains(&key.as_str()) && now != Some(*value)
+        })?;
+        let observed = format!("only the server sets the key {key}; leave it out");
+        Some(Problem::field("extend", &observed))
+    }
+
+    /// Returns the fields to store. It refuses a change of those that only the server sets.
+    pub(super) fn into_update(mut self, stored: &Self) -> Result<TimUserBean, Problem> {
+        if let Some(refusal) = self.read_only_change(stored) {
+            return Err(refusal);
+        }
+        if let Some(extend) = &mut self.extend {
+            extend.retain(|key, _| !SERVER_KEYS.contains(&key.as_str()));
         }
         Ok(TimUserBean {
             name: self.name,
@@ -256,20 +293,43 @@ pub(super) async fn find(
     let Some(name) = name else {
         return Ok(Json(AccountOrPage::Page(lists::people(&caller, &query).await?)));
     };
-    let name = operations::login_name(&caller.service, &name, query.domain.as_deref());
-    let name = name.ok_or_else(Problem::no_such_account)?;
-    let found = caller
-        .read("find_account", operations::find(&caller.service, &name))
-        .await?;
+    let work = find_by_name(&caller.service, &name, query.domain.as_deref());
+    let found = caller.read("find_account", work).await?;
     // An account without a bound name matches a name of any domain.
     if caller.visible(vec![found.id.clone()]).await?.is_empty() {
-        return Err(Problem::no_such_account());
+        return Err(no_such_name());
     }
     if !may_be_registered {
         refuse_self_registered(&found, "name")?;
     }
     let account = AccountIdentifier::from(&found.id);
     Ok(Json(AccountOrPage::Account(Account { account })))
+}
+
+/// With `accounts.ids = "names"`, a declared name that cannot be an ID has a hash as its ID.
+#[crate::boxed]
+async fn find_by_name(
+    service: &Service,
+    name: &str,
+    domain: Option<&str>,
+) -> Result<tim_store::Account, Problem> {
+    let login = operations::login_name(service, name, domain);
+    let declared = service.accounts.named(name, domain.unwrap_or_default()).ok();
+    let declared = declared.filter(|declared| login.as_ref().is_none_or(|login| login.id != declared.id));
+    for candidate in [declared, login].into_iter().flatten() {
+        match operations::find(service, &candidate).await {
+            Err(problem) if problem.status() == StatusCode::NOT_FOUND => {}
+            result => return result,
+        }
+    }
+    Err(no_such_name())
+}
+
+/// The usual remedy is this look-up.
+fn no_such_name() -> Problem {
+    let remedy = "check the name and its domain, or create the account with PUT /api/v1/accounts/name:NAME";
+    let report = Problem::no_such_account().report.with_remedy(remedy);
+    Problem::of(StatusCode::NOT_FOUND, report)
 }
 
 /// Binds an account to its login name.
@@ -365,7 +425,8 @@ pub(super) async fn change_profile(
     Body(given): Body<Profile>,
 ) -> Result<Json<Profile>, Problem> {
     let account = caller.account("account", &account).await?;
-    let work = operations::change_profile(Arc::clone(&caller.service), account.clone(), given.into_update()?);
+    let update = given.update_of(&caller, &account).await?;
+    let work = operations::change_profile(Arc::clone(&caller.service), account.clone(), update);
     let profile = caller.change("change_profile", Some(&account), work).await?;
     Ok(Json(profile.into()))
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use tim_core::conversation::{Declaration, RoomProfile};
 use tim_core::tenant::Tenant;
 use tim_node_service::accounts::Adoption;
-use tim_node_service::names::Change;
+use tim_node_service::names::{Change, PREFIX};
 use utoipa::{IntoParams, ToSchema};
 
 /// Maximum accounts per batch.
@@ -166,11 +166,11 @@ pub(super) async fn account(
     Body(profile): Body<Profile>,
 ) -> Result<(StatusCode, Json<DeclaredAccount>), Problem> {
     let service = Arc::clone(&caller.service);
-    let name = names::parse("account", &account)?.to_owned();
+    let name = names::parse("account", &account)?;
     let adoption = options.adoption()?;
     let domain = options.domain.unwrap_or_default();
     let id = service.accounts.named(&name, &domain)?.id;
-    let wanted = vec![(name.clone(), profile.into_update()?)];
+    let wanted = vec![(name.clone(), profile.update_of(&caller, &id).await?)];
     let work = async move {
         let declared = service.accounts.declare(&domain, wanted, adoption).await?.pop();
         Ok(declared.ok_or_else(Problem::no_such_account)??)
@@ -211,8 +211,19 @@ pub(super) async fn accounts(
     let mut ids = Vec::with_capacity(count);
     for (name, profile) in given.accounts {
         names::check("accounts", &name)?;
-        ids.push(service.accounts.named(&name, &domain)?.id);
-        wanted.push((name, body::nested::<Profile>(profile)?.into_update()?));
+        if name.starts_with(PREFIX) {
+            let observed = format!(
+                "write the key {name:?} without {PREFIX}; if the name itself begins with that, declare it \
+                 alone with PUT /accounts/name:NAME"
+            );
+            return Err(Problem::field("accounts", &observed));
+        }
+        let id = service.accounts.named(&name, &domain)?.id;
+        let of_account = |problem: Problem| problem.within(&format!("accounts.{name}"));
+        let profile = body::nested::<Profile>(profile).map_err(of_account)?;
+        let update = profile.update_of(&caller, &id).await.map_err(of_account)?;
+        ids.push(id);
+        wanted.push((name, update));
     }
     let work = async move {
         let all_names: Vec<String> = wanted.iter().map(|(name, _)| name.clone()).collect();
@@ -256,7 +267,7 @@ pub(super) async fn room(
     Body(given): Body<RoomDeclaration>,
 ) -> Result<(StatusCode, Json<DeclaredRoom>), Problem> {
     let service = Arc::clone(&caller.service);
-    let name = names::parse("room", &room)?.to_owned();
+    let name = names::parse("room", &room)?;
     let declaration = Declaration {
         name: name.clone(),
         tenant: Tenant::new(&namespace.domain.unwrap_or_default()),

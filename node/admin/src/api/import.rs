@@ -2,6 +2,7 @@
 
 use super::OrProblem;
 use super::accounts::Profile;
+use super::body;
 use crate::access::{Admin, AdminState, Caller, Concerned};
 use crate::limits;
 use crate::operations;
@@ -10,6 +11,7 @@ use axum::Json;
 use axum::extract::{Request, State};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::sync::Arc;
 use tim_catalogue::administration as causes;
 use tim_core::id::AccountId;
@@ -48,7 +50,8 @@ pub(super) struct Line {
     /// An Argon2 hash in PHC format, a standard bcrypt hash, or a hash as stored by upstream tim.
     password_hash: String,
     /// Optional profile.
-    profile: Option<Profile>,
+    #[schema(value_type = Option<Profile>)]
+    profile: Option<Map<String, Value>>,
 }
 
 /// A rejected line.
@@ -174,7 +177,10 @@ fn parse(service: &Service, number: usize, text: &str) -> Result<Wanted, Problem
     let line: Line =
         serde_json::from_str(text).map_err(|error| Problem::field("line", &error.to_string()))?;
     let name = account_of(service, &line)?;
-    let profile = line.profile.map(Profile::into_update).transpose()?;
+    let profile = line.profile.map(body::nested::<Profile>).transpose()?;
+    let profile = profile
+        .map(|given| given.into_update(&Profile::default()))
+        .transpose()?;
     Ok(Wanted {
         line: number,
         name,

@@ -8,13 +8,14 @@ use crate::limits::BodyKind;
 use crate::problem::Problem;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
-use axum::http::Method;
-use axum::response::Response;
+use axum::http::{Method, StatusCode, header};
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, MethodRouter, on};
 use axum::{Extension, Router};
 use futures::future::BoxFuture;
 use serde_json::Value;
 use std::sync::Arc;
+use tim_catalogue::administration::CONDITION_UNSUPPORTED;
 use tim_config::Role;
 use tim_node_runtime::health::requests::{Outcome, RequestKind};
 use utoipa::openapi::{HttpMethod, PathItem, Paths, SecurityRequirement};
@@ -165,7 +166,10 @@ fn serve(route: Arc<str>, filter: MethodFilter, handler: AnyHandler) -> MethodRo
             request.extensions_mut().insert(names.clone());
             let replayed = Replayed::default();
             request.extensions_mut().insert(replayed.clone());
-            let call = handler(request, state.clone());
+            let call: BoxFuture<'static, Response> = match refuse_conditions(&request) {
+                Ok(()) => handler(request, state.clone()),
+                Err(problem) => Box::pin(std::future::ready(problem.into_response())),
+            };
             let route = Arc::clone(&route);
             let completed = async move {
                 let find_ids = |response: &Value| ids_in_response(&route, response);
@@ -174,6 +178,29 @@ fn serve(route: Arc<str>, filter: MethodFilter, handler: AnyHandler) -> MethodRo
             watch(&state, Box::pin(completed))
         },
     )
+}
+
+/// No change can depend on such a header, and its sender would rely on a check that never ran.
+fn refuse_conditions(request: &Request) -> Result<(), Problem> {
+    let conditions = [
+        header::IF_MATCH,
+        header::IF_NONE_MATCH,
+        header::IF_UNMODIFIED_SINCE,
+    ];
+    let given = conditions
+        .iter()
+        .find(|name| request.headers().contains_key(*name));
+    match given {
+        Some(name) if !request.method().is_safe() => {
+            let observed = format!("the request has the header {name}");
+            Err(Problem::new(
+                StatusCode::PRECONDITION_FAILED,
+                &CONDITION_UNSUPPORTED,
+                observed,
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Passes the lookups that precede a route's operation to the node's health, such as the check of a bot's

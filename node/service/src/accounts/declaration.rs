@@ -71,7 +71,11 @@ impl Accounts {
 
     fn wanted(&self, name: &str, domain: &str, given: &TimUserBean) -> Result<Wanted, Error> {
         let given = given.encode_payload(Encoding::Thrift);
-        let too_large = || Error::Invalid(format!("profile: larger than {MAX_BYTES} bytes; shorten it"));
+        let too_large = || {
+            Error::Invalid(format!(
+                "profile: larger than {MAX_BYTES} bytes; shorten that of {name:?}"
+            ))
+        };
         let profile = profile::with_declared_name(&given, name).ok_or_else(too_large)?;
         let name = self.named(name, domain)?;
         let new = Account {

@@ -242,4 +242,14 @@ causes! {
         remedy: "read the decision among the resolved reports; to overrule it, choose Change decision in the console, add --replace to tim reports resolve, or set replace in the request",
         severity: Stays,
     }
+
+    CONDITION_UNSUPPORTED = "TIM-A173" {
+        name: "condition_unsupported",
+        reason: "ConditionUnsupported",
+        what: "A change cannot depend on a conditional header.",
+        why: "The admin API does not evaluate If-Match, If-None-Match or If-Unmodified-Since for a change.",
+        meaning: "Nothing was changed.",
+        remedy: "remove the header; to order the declarations of a room, set revision in their bodies",
+        severity: Stays,
+    }
 }

@@ -9,6 +9,8 @@ use crate::support::person::{business_request, nodes_query};
 use crate::support::raw::Raw;
 use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, eventually, http, sqlite};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::StreamExt as _;
 use futures::future::{join, join_all};
 use serde_json::{Value, json};
@@ -69,6 +71,11 @@ async fn any_subject_is_a_name_with_every_kind_of_id() {
             assert_eq!(declared["name"], *subject);
             let profile = api(&it, "GET", &format!("{path}/profile"), NULL, 200).await;
             assert_eq!(profile, json!({"nickname": subject}), "{ids}");
+            let encoded = format!("/accounts/name64:{}/profile", URL_SAFE_NO_PAD.encode(subject));
+            assert_eq!(api(&it, "GET", &encoded, NULL, 200).await, profile, "{ids}");
+            let look_up = format!("/accounts?name={}", &named(subject)["name:".len()..]);
+            let found = api(&it, "GET", &look_up, NULL, 200).await;
+            assert_eq!(found["account"], declared["account"], "{ids}: {subject}");
             let (session, ack) = Raw::attempt(it.cluster.port(0), &backend::login(subject, 60)).await;
             assert_eq!(ack.n.as_deref(), declared["account"].as_str(), "{ids}: {subject}");
             sessions.push(session);
@@ -294,8 +301,15 @@ async fn declared_room_is_changed_only_by_the_admin_api_until_it_is_deleted() {
         (
             "/accounts",
             json!({"accounts": {"a": {"nickName": "A"}}}),
-            "nickName",
+            "accounts.a.nickName",
         ),
+        (
+            "/accounts",
+            json!({"accounts": {"a": {"bot": true}}}),
+            "accounts.a.bot",
+        ),
+        ("/accounts", json!({"accounts": {"name:zed": {}}}), "accounts"),
+        ("/accounts/name64:!", json!({}), "account"),
         ("/rooms/order", json!({}), "room"),
         ("/rooms/name:other", json!({"members": ["name:"]}), "members"),
     ] {
@@ -734,4 +748,29 @@ async fn bodies_fit_the_limits_that_their_routes_state() {
     assert!(remedy.starts_with("raise limits.room_members_max"), "{remedy}");
     let nested = json!({"accounts": {"a": {"photos": vec![0; 300_000]}}});
     api(&it, "PUT", "/accounts", nested, 413).await;
+}
+
+#[tim_macros::scenario]
+async fn update_may_repeat_a_read_only_field_but_has_no_conditions() {
+    let it = Administered::start(1, "").await;
+    let bot = it.must("POST", "/bots", json!({"name": "helper"})).await;
+    let path = &format!("/accounts/{}/profile", bot["account"].as_str().unwrap());
+    let mut profile = it.must("GET", path, NULL).await;
+    assert_eq!(profile["bot"], true);
+    profile["area"] = json!("North");
+    assert_eq!(it.must("PATCH", path, profile.clone()).await, profile);
+    let (status, refusal) = it.api("PATCH", path, json!({"bot": false})).await;
+    assert_eq!((status, &refusal["field"]), (400, &json!("bot")));
+
+    let bearer = format!("Bearer {}", it.admin);
+    let headers = [("Authorization", bearer.as_str()), ("If-Match", "\"1\"")];
+    let port = it.cluster.nodes[0].admin_port;
+    let answer = http::send(port, "PUT", "/api/v1/accounts/name:zed", &headers, b"{}").await;
+    assert_eq!(answer.unwrap().code, 412);
+    let (status, missing) = it.api("GET", "/accounts?name=zed", NULL).await;
+    assert_eq!(status, 404);
+    assert!(
+        !missing["remedy"].as_str().unwrap().contains("?name="),
+        "{missing}"
+    );
 }
