@@ -20,7 +20,6 @@ use batch::Batch;
 use capacity::Gate;
 use resolver::{References, Resolver, Stop};
 use state::State;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use tim_catalogue::administration::IMPORT_WITH_DATA_CENTERS;
 use tim_catalogue::storage::SPACE_LEFT_TO_CHAT;
@@ -87,27 +86,8 @@ impl Importer {
     #[crate::boxed]
     pub async fn admit_bytes(&self, bytes: usize) -> Result<(), Error> {
         self.gate.admit(&self.runtime, bytes as u64).await?;
-        let databases = &self.runtime.databases;
-        let map = databases.map();
-        // A reserve serves its whole disk. One for each database would write gigabytes for a small import.
-        let mut covered = BTreeSet::new();
-        for name in map.databases() {
-            if covered.contains(name) {
-                continue;
-            }
-            match databases.admit_bulk(name, bytes as u64).await {
-                Ok(()) => covered.extend(databases.sharing_disk_with(name)),
-                Err(report) if *report.cause() == SPACE_LEFT_TO_CHAT => {
-                    return Err(Error::Unavailable(
-                        &SPACE_LEFT_TO_CHAT,
-                        report.observed().to_owned(),
-                    ));
-                }
-                // A database that is down fails only the records that need it.
-                Err(_) => {}
-            }
-        }
-        Ok(())
+        let admitted = self.runtime.databases.admit_bulk_everywhere(bytes as u64).await;
+        admitted.map_err(|report| Error::Unavailable(&SPACE_LEFT_TO_CHAT, report.observed().to_owned()))
     }
 
     /// Imports, validates or compares JSON Lines. The caller holds the permit of [`Self::admit_import`].

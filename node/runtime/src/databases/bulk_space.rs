@@ -4,6 +4,7 @@
 //! releases the reserve for chat, and the jobs wait until a new one fits.
 
 use super::Databases;
+use futures::future::join_all;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -93,6 +94,32 @@ async fn watch(space: Arc<Mutex<Space>>) {
 }
 
 impl Databases {
+    /// [`Self::admit_bulk`] for a batch that may write to any database of the map.
+    ///
+    /// # Errors
+    /// [`SPACE_LEFT_TO_CHAT`] while the reserve of any disk does not fit.
+    #[crate::boxed]
+    pub async fn admit_bulk_everywhere(&self, bytes: u64) -> Result<(), Report> {
+        let names = Vec::from_iter(self.map().databases().into_iter().cloned());
+        let disks = self.group_by_disk(&names).await;
+        // One after another, the reserves of many servers would outlast the request.
+        let admissions = Vec::from_iter(disks.iter().map(|disk| self.admit_on_disk(disk, bytes)));
+        join_all(admissions).await.into_iter().collect()
+    }
+
+    /// A reserve serves its whole disk. One for each database would write gigabytes for a small import.
+    async fn admit_on_disk(&self, names: &[DatabaseName], bytes: u64) -> Result<(), Report> {
+        for name in names {
+            match self.admit_bulk(name, bytes).await {
+                Ok(()) => break,
+                Err(report) if *report.cause() == SPACE_LEFT_TO_CHAT => return Err(report),
+                // A database that is down fails only the writes that need it.
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Admits a batch that adds about `bytes` to a database. Every job that writes in bulk calls it before
     /// each batch.
     ///

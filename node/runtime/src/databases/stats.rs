@@ -81,6 +81,15 @@ pub(super) async fn learn_schema(databases: &Databases, name: &DatabaseName) {
     }
 }
 
+/// Reads which disk a healthy database is on.
+pub(super) async fn learn_disk(databases: &Databases, name: &DatabaseName) {
+    if let Some(database) = healthy(databases, name)
+        && let Some(disk) = ok_or_log(name, database.disk().await)
+    {
+        databases.stats.change(name, |stats| stats.disk = disk);
+    }
+}
+
 /// Polls the statistics of an open database until it is closed.
 #[crate::boxed]
 pub(super) async fn follow(databases: &Databases, name: &DatabaseName) {
@@ -110,11 +119,7 @@ struct Watches<'a> {
 #[crate::boxed]
 async fn poll(databases: &Databases, name: &DatabaseName, watches: &mut Watches<'_>) -> Result<(), Report> {
     let known = &databases.stats;
-    if let Some(database) = healthy(databases, name)
-        && let Some(disk) = ok_or_log(name, database.disk().await)
-    {
-        known.change(name, |stats| stats.disk = disk);
-    }
+    learn_disk(databases, name).await;
     if let Some(database) = healthy(databases, name) {
         ok_or_log(name, watches.durability.check(databases, &database).await);
     }
