@@ -107,9 +107,9 @@ impl Databases {
         self.of_each(conversations, |id| &id.0[..], read).await
     }
 
-    /// Returns the number of conversations in an account's list.
+    /// Returns an upper bound for the number of conversations in an account's list.
     #[crate::boxed]
-    pub async fn list_length(&self, account: &AccountId) -> Result<u64, Report> {
+    async fn list_length(&self, account: &AccountId) -> Result<u64, Report> {
         let read = |database: Database, keys: Vec<(AccountId, Epoch)>| {
             self.share(
                 (database, keys),
@@ -121,8 +121,9 @@ impl Databases {
         Ok(lengths.await?.pop().unwrap_or(0))
     }
 
-    /// Returns `true` only if an account's list has fewer than `count` conversations. A list that was cached
-    /// with more is not counted again, so the result can be `false` although it has shrunk since.
+    /// Returns `true` only if an account's list has fewer than `count` conversations. It can also return
+    /// `false` for such a list, because it counts the rows of devices and deletions too, and does not count a
+    /// list again that was cached with more.
     #[crate::boxed]
     pub async fn is_list_below(&self, account: &AccountId, count: usize) -> Result<bool, Report> {
         let cached = self.long_list(account);

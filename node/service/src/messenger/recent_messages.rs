@@ -11,7 +11,7 @@ use std::time::Duration;
 use tim_core::conversation::{Entry, Refusal};
 use tim_core::id::{AccountId, Mid};
 use tim_node_runtime::clock;
-use tim_store::{Listed, ListedConversation};
+use tim_store::{InboxList, Listed, ListedConversation};
 use tokio::time::Instant;
 
 const PAGE_MESSAGES: u32 = 50;
@@ -82,6 +82,22 @@ fn select(page: Vec<Entry>, account: &AccountId, since_ms: i64) -> (Vec<Mid>, Op
     (own.map(Entry::mid).collect(), next)
 }
 
+/// Returns the conversations from `first` on, in order: those that one step can visit, and the one at which
+/// the next would begin.
+fn conversations_of_step(list: &InboxList, first: [u8; 16]) -> Vec<ListedConversation> {
+    let mut ids = Vec::from_iter(list.ids().map(|id| id.0).filter(|id| *id >= first));
+    // Each conversation takes at least one page.
+    let last = if ids.len() > STEP_PAGES {
+        *ids.select_nth_unstable(STEP_PAGES).1
+    } else {
+        [u8::MAX; 16]
+    };
+    let selected = list.select(&mut |key| (first..=last).contains(&key.conversation.0));
+    let mut conversations = Vec::from_iter(selected.into_iter().map(|(_, listed)| listed));
+    conversations.sort_by_key(|listed| listed.conversation.0);
+    conversations
+}
+
 impl Service {
     /// Erases some of the messages that an account has sent to others since `seconds` before the first step.
     /// Returns their number, and the position of the next step. Safe to repeat.
@@ -95,9 +111,9 @@ impl Service {
         self.accounts.require(account).await?;
         let databases = &self.runtime.databases;
         let since_ms = from.begun_ms - i64::from(seconds) * 1_000;
-        let mut conversations = databases.listed(account).await?;
-        conversations.retain(|listed| listed.conversation.0 >= from.conversation);
-        conversations.sort_by_key(|listed| listed.conversation.0);
+        // A long list is cached, so only the first step on this node reads it.
+        let (list, _) = self.runtime.current_list(account).await?;
+        let conversations = conversations_of_step(&list, from.conversation);
         let deadline = Instant::now() + STEP_TIME;
         let mut erased = 0_usize;
         let mut pages = 0_usize;

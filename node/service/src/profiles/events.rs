@@ -20,6 +20,8 @@ const RECIPIENTS_MAX: u32 = 5_000;
 /// The most rooms whose members are notified, and the size of the largest.
 const ROOMS_MAX: usize = 100;
 const ROOM_MEMBERS_MAX: u32 = 1_000;
+/// The most rooms whose sizes are read to choose the smallest.
+const COMPARED_ROOMS_MAX: usize = 250;
 /// The pause after each batch, in which further changes coalesce.
 const COALESCE_FOR: Duration = Duration::from_secs(1);
 /// Accounts whose recipients are looked up concurrently, and the time allowed for one.
@@ -54,7 +56,9 @@ async fn send(service: &Service, account: AccountId) -> Result<(), Error> {
     .await;
     let mut recipients = BTreeSet::from_iter(friends?.into_iter().take(RECIPIENTS_MAX as usize));
     let databases = &service.runtime.databases;
-    let rooms = databases.rooms(&joined?).await?.into_iter().flatten();
+    let mut joined = joined?;
+    joined.truncate(COMPARED_ROOMS_MAX);
+    let rooms = databases.rooms(&joined).await?.into_iter().flatten();
     let mut rooms: Vec<_> = rooms.filter(|room| !room.cancelled).collect();
     rooms.sort_by_key(|room| room.members);
     let count = rooms_within_limits(rooms.iter().map(|room| room.members));

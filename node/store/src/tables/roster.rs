@@ -272,7 +272,7 @@ pub async fn page(
     Ok(conversations)
 }
 
-/// Returns the number of conversations in each account's list.
+/// Returns the number of rows in each account's list, which is at least the number of its conversations.
 pub async fn list_lengths(
     database: &Database,
     accounts: &[(AccountId, Epoch)],
@@ -379,8 +379,9 @@ async fn list_lengths_in(
     accounts: &[(AccountId, Epoch)],
 ) -> Result<Vec<Admitted<u64>>, StoreError> {
     let wanted = transaction.database.wanted_accounts(accounts);
-    let more = format!(" AND t.listed = {CONVERSATION} GROUP BY k.place");
-    let counts = transaction.admit_rows(&wanted, &ACCOUNT_CONVERSATION, "COUNT(*)", &more);
+    // A condition on `listed`, which is not in the key, would make PostgreSQL read a page for each row.
+    let more = " GROUP BY k.place";
+    let counts = transaction.admit_rows(&wanted, &ACCOUNT_CONVERSATION, "COUNT(*)", more);
     let (rows, mut lengths) = counts.await?;
     for (place, count) in rows {
         lengths[place] = Ok(count);

@@ -125,10 +125,8 @@ async fn deleted_sender_enters_no_list_in_a_shared_transaction() {
         service.send_path.submit(&alice, request).await,
         Err(Error::NoSuchAccount)
     );
-    assert_eq!(
-        service.runtime.databases.list_length(&bob.account).await.unwrap(),
-        0
-    );
+    let listed = service.runtime.databases.listed(&bob.account).await.unwrap();
+    assert!(listed.is_empty(), "{listed:?}");
 }
 
 #[tim_macros::scenario]

@@ -36,6 +36,8 @@ const JOB_POLLS_MAX: usize = 240;
 /// Covers the work that a login or a logout defers.
 const PAUSE_SECONDS: usize = 15;
 const PAGES_MAX: usize = 5_000;
+/// The most rounds of deliveries that follow the pages of one request.
+const WINDOWS_MAX: usize = 1_000;
 /// A node caches a position only if it is confirmed when a login reads it.
 const WARMING_LOGINS: usize = 3;
 /// Ends the name of the row for a request with all its pages.
@@ -220,7 +222,15 @@ async fn follow(subject: &mut Subject<'_>, line: &Line, mut response: Frames) {
         return;
     }
     subject.app.capture(line, &response);
-    let rest = subject.cost().await;
+    let mut rest = subject.cost().await;
+    // A session gets further deliveries only as it confirms earlier ones. The revokes of an erasure would
+    // otherwise be charged to the next requests.
+    let mut windows = 0;
+    while !subject.app.take_deliveries().await.0.is_empty() {
+        windows += 1;
+        assert!(windows < WINDOWS_MAX, "deliveries never end: {}", line.request);
+        rest.add(&subject.cost().await);
+    }
     let sample = subject.samples.last_mut().unwrap();
     sample.rest = Some(rest);
     sample.failure = sample.failure.take().or(failure);
