@@ -4,6 +4,8 @@
 //! The cursor holds all state, so any node serves any page. It has only the messages that the history routes
 //! return to an administrator.
 
+mod account;
+mod account_records;
 mod conversations;
 mod cursor;
 mod output;
@@ -29,15 +31,17 @@ use tim_store::account_index::Kind;
 const SUBJECTS_MAX: usize = 50;
 const FILE_PIECE_BYTES: u64 = 4 << 20;
 
+fn invalid_cursor() -> Error {
+    Error::Invalid("after: not the next of a previous page; omit it to start again".to_owned())
+}
+
 impl Service {
     /// `after` is the `next` of the previous page.
     #[crate::boxed]
     pub async fn export_page(&self, tenant: &Tenant, after: Option<&str>) -> Result<ExportPage, Error> {
         self.accounts.users.refuse_changes()?;
         let cursor = after.map_or(Some(Cursor::default()), Cursor::decode);
-        let cursor = cursor.ok_or_else(|| {
-            Error::Invalid("after: not the next of a previous page; omit it to start again".to_owned())
-        })?;
+        let cursor = cursor.ok_or_else(invalid_cursor)?;
         self.runtime.databases.check_unfiltered().await?;
         let mut output = Output::new(self, tenant, after.is_none());
         let selection = Selection {

@@ -49,6 +49,7 @@ mod accounts {
     //! Who may log in, how often, and how an account ends.
 
     mod account_deletion;
+    mod account_export;
     mod credentials;
     mod directory;
     mod external_records;

@@ -20,7 +20,7 @@ impl Administered {
     }
 
     /// Returns one field of every page. `path` has a query.
-    async fn pages(&self, path: &str, field: &str) -> Vec<Value> {
+    pub async fn pages(&self, path: &str, field: &str) -> Vec<Value> {
         let mut pages = Vec::new();
         let mut after = String::new();
         loop {

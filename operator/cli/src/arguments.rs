@@ -19,7 +19,7 @@ mod verbs;
 
 pub use admin::{
     AdminOptions, BotsAction, BotsArguments, InvitationOptions, InvitationsAction, InvitationsArguments,
-    ListArguments, ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments,
+    ListArguments, ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments, OneAccountOptions,
     RevokeInvitationArguments, RoomsAction, RoomsArguments,
 };
 pub use backup::{

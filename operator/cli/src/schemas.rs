@@ -4,7 +4,7 @@ use crate::bench::BenchDocument;
 use crate::chat::NetworkDocument;
 use crate::status::StatusDocument;
 use crate::verbs::abuse_reports::ReportsDocument;
-use crate::verbs::accounts::{AccountsDocument, NewAccountDocument};
+use crate::verbs::accounts::{AccountActionDocument, AccountsDocument, NewAccountDocument};
 use crate::verbs::backup::list::BackupListDocument;
 use crate::verbs::bots::BotDocument;
 use crate::verbs::bulk_import::BulkImportDocument;
@@ -46,6 +46,7 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             "new-account.schema.json",
             schemars::schema_for!(NewAccountDocument),
         ),
+        ("account-action.schema.json", schemars::schema_for!(AccountActionDocument)),
         ("layout.schema.json", schemars::schema_for!(LayoutDocument)),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         ("rebalance.schema.json", schemars::schema_for!(RebalanceDocument)),

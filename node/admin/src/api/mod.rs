@@ -4,6 +4,8 @@
 //! read.
 
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod account_export;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod accounts;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod annotations;

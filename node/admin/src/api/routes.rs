@@ -3,10 +3,11 @@
 
 use super::route::Route;
 use super::{
-    accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations, declarations,
-    deleted_rooms, deletions, devices, federation, history, identities, import, invitation_codes,
-    invitations, lists, messages, moderation, permissions, pins, push, reports, rewinds, rooms, rosters,
-    send, sessions, storage, streamed_messages, takeover, tenant_data, tenants, unread, virtual_rooms,
+    account_export, accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations,
+    declarations, deleted_rooms, deletions, devices, federation, history, identities, import,
+    invitation_codes, invitations, lists, messages, moderation, permissions, pins, push, reports, rewinds,
+    rooms, rosters, send, sessions, storage, streamed_messages, takeover, tenant_data, tenants, unread,
+    virtual_rooms,
 };
 use crate::access::{Admin, Bots, Operate, Read, Scope, Tenants};
 
@@ -48,6 +49,7 @@ routes! {
     accounts::peer_profile:             Read,    OwnTenant, BotAccounts;
     accounts::change_profile:           Operate, OwnTenant, NoBots, with_content;
     accounts::make_token:               Admin,   OwnTenant, NoBots;
+    account_export::export:             Admin,   OwnTenant, NoBots;
     deletions::delete:                  Admin,   OwnTenant, NoBots;
     deletions::list:                    Read,    OwnTenant, NoBots;
     blocks::state:                      Read,    OwnTenant, NoBots;

@@ -4,12 +4,13 @@ use super::Databases;
 use super::forward::forward;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
+use tim_core::conversation::Entry;
 use tim_core::id::{AccountId, ConversationId, DatabaseName, RoomId, Seq, Slot};
 use tim_core::placement;
 use tim_store::job::KeyCursor;
 use tim_store::{
-    Account, DeletedId, Deletion, Detached, Removal, Retention, TrimmedPage, account, deletion, erase, grant,
-    retention,
+    Account, DeletedId, Deletion, Detached, EntriesAfter, Removal, Retention, TrimmedPage, account, deletion,
+    erase, grant, load, retention,
 };
 
 type IsBot = fn(&Account) -> bool;
@@ -80,6 +81,28 @@ impl Databases {
         self.at(&conversation.0, true, |database, epoch| async move {
             let now_ns = crate::clock::wall_ns();
             erase::detach_with_successor(&database, epoch, room, succession, now_ns, announce).await
+        })
+        .await
+    }
+
+    /// Returns the next entries of every kind, whoever may see them. The first may exceed `max_bytes`.
+    #[crate::boxed]
+    pub async fn log_after(
+        &self,
+        conversation: &ConversationId,
+        after: Seq,
+        max_bytes: usize,
+    ) -> Result<Vec<Entry>, Report> {
+        self.at(&conversation.0, false, |database, epoch| async move {
+            let query = EntriesAfter {
+                conversation: *conversation,
+                epoch,
+                after,
+                // The store applies its own maximum.
+                limit: u32::MAX,
+                max_bytes,
+            };
+            load::entries_after(&database, query).await
         })
         .await
     }

@@ -35,6 +35,23 @@ pub struct NewAccountOptions {
     pub password_file: Option<PathBuf>,
 }
 
+/// The options of `tim accounts ban`, `export` and `delete`.
+#[derive(Debug, Clone, Args)]
+pub struct OneAccountOptions {
+    /// Length of the ban, such as 12h or 30d (default: until it is lifted)
+    #[arg(long = "for", value_parser = parse_lifetime, value_name = "DURATION")]
+    pub seconds: Option<u64>,
+    /// New file for the export
+    #[arg(long, value_name = "FILE", required_if_eq("action", "export"))]
+    pub to: Option<PathBuf>,
+    /// Leave the deleted account's messages to their recipients
+    #[arg(long)]
+    pub keep_messages: bool,
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    pub yes: bool,
+}
+
 /// `tim bots`.
 #[derive(Debug, Clone, Args)]
 pub struct BotsArguments {

@@ -1,7 +1,7 @@
 //! The subcommands and their arguments.
 
 use super::admin::{
-    AdminOptions, BotsArguments, InvitationsArguments, ListOptions, NewAccountOptions, RoomsArguments,
+    AdminOptions, BotsArguments, InvitationsArguments, ListOptions, NewAccountOptions, OneAccountOptions, RoomsArguments,
 };
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;
@@ -287,7 +287,7 @@ Examples
   tim bench reconnect --sessions 5000  kill a local node and measure client failover time
   tim bench relay --url ws://127.0.0.1:5080/tim --output json")]
     Bench(BenchArguments),
-    /// Create and list accounts, or import them with their password hashes
+    /// Create, list, import, ban, export and delete accounts
     #[command(before_help = "\
 Examples
   tim accounts create --name dave --display-name Dave
@@ -295,8 +295,10 @@ Examples
   tim accounts import accounts.ndjson              import into the local cluster
   export-users | tim accounts import - --url https://chat.example:5082 --token-file admin.token
   tim accounts import accounts.ndjson --dry-run    validate the input only
-
-To ban, log out or delete an account, use the console or the admin API: docs/how-to/administer.md", after_help = IMPORT_LINES)]
+  tim accounts ban name:dave --for 7d
+  tim accounts unban name:dave
+  tim accounts export name:dave --to dave.jsonl
+  tim accounts delete name:dave --domain shop", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
     /// Create and list bot accounts
     #[command(before_help = "\
@@ -687,6 +689,14 @@ pub enum AccountsAction {
     Create,
     /// List the accounts that are not bots
     List,
+    /// End an account's sessions, and refuse its logins
+    Ban,
+    /// Lift an account's ban
+    Unban,
+    /// Write an account's data to a file
+    Export,
+    /// Delete an account permanently
+    Delete,
 }
 
 /// `tim accounts`.
@@ -695,8 +705,8 @@ pub struct AccountsArguments {
     /// Action to perform
     #[arg(value_enum, value_name = "ACTION")]
     pub action: AccountsAction,
-    /// Input file with one account per line; use - for standard input
-    #[arg(value_name = "FILE", required_if_eq("action", "import"), conflicts_with_all = ["domain", "limit", "after"])]
+    /// To import, a file with one account per line, or - for standard input. Otherwise an ID or name:NAME
+    #[arg(value_name = "SUBJECT", required_if_eq("action", "import"), conflicts_with_all = ["limit", "after"])]
     pub file: Option<PathBuf>,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
@@ -704,6 +714,9 @@ pub struct AccountsArguments {
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub new: NewAccountOptions,
+    #[command(flatten)]
+    #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
+    pub one: OneAccountOptions,
     #[command(flatten)]
     #[allow(missing_docs, reason = "a doc comment here would become clap's help text")]
     pub admin: AdminOptions,

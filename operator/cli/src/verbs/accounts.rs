@@ -5,8 +5,10 @@
 
 mod batch;
 mod create;
+mod one;
 
 pub use create::NewAccountDocument;
+pub use one::AccountActionDocument;
 
 use crate::admin_api::{Call, Endpoint};
 use crate::arguments::{AccountsAction, AccountsArguments, Global};
@@ -96,13 +98,20 @@ impl AccountsDocument {
 /// The input cannot be read, the node is unreachable, or lines were rejected. The other lines are still
 /// imported.
 pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArguments) -> Outcome {
+    one::check_options(arguments)?;
     let file = match (arguments.action, &arguments.file) {
         (AccountsAction::Create, _) => return create::run(terminal, global, arguments).await,
         _ if arguments.new.name.is_some() => {
             return Err(Failure::usage("--name belongs to tim accounts create"));
         }
+        (AccountsAction::Ban | AccountsAction::Unban | AccountsAction::Export | AccountsAction::Delete, _) => {
+            return one::run(terminal, global, arguments).await;
+        }
+        (AccountsAction::Import, _) if arguments.list.domain.is_some() => {
+            return Err(Failure::usage("tim accounts import takes no --domain").remedy("give each line its domain"));
+        }
         (AccountsAction::Import, Some(file)) => file,
-        (AccountsAction::List, None) if !arguments.dry_run => {
+        (AccountsAction::List, None) => {
             return super::lists::accounts(
                 terminal,
                 global,
@@ -112,7 +121,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArgum
             .await;
         }
         _ => {
-            return Err(Failure::usage("FILE and --dry-run belong to tim accounts import")
+            return Err(Failure::usage("tim accounts list takes no file or account")
                 .remedy("tim accounts list"));
         }
     };

@@ -99,7 +99,42 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
     assert_eq!(moved["comparison"]["message"]["verified"], 3);
     assert_eq!(document(&new, "room-list", &["rooms", "list"]), rooms);
     format_3_imports_whole(&new);
+    account_is_banned_exported_and_deleted(&new);
     assert_eq!(new.exit_code(&["down"]), 0);
+}
+
+fn account_is_banned_exported_and_deleted(place: &Place) {
+    std::fs::write(place.folder.path().join("password"), "a long password").unwrap();
+    let create = ["accounts", "create", "--name", "dave", "--domain", "shop", "--password-file", "password"];
+    let created = document(place, "new-account", &create);
+    let dave = |action: &'static str, more: &[&'static str]| {
+        [&["accounts", action, "name:dave", "--domain", "shop"][..], more].concat()
+    };
+    let run = |arguments: Vec<&str>| document(place, "account-action", &arguments);
+    let is_banned = || {
+        let list = document(place, "account-list", &["accounts", "list", "--domain", "shop"]);
+        !list["items"][0]["blockedUntilUnixMillis"].is_null()
+    };
+    for more in [&["--for", "1h"][..], &[]] {
+        run(dave("ban", more));
+        assert!(is_banned());
+        run(dave("unban", &[]));
+        assert!(!is_banned());
+    }
+    for more in [&[][..], &["--yes", "--dry-run"]] {
+        assert_ne!(place.exit_code(&dave("delete", more)), 0, "{more:?}");
+    }
+
+    let export = dave("export", &["--to", "dave.jsonl"]);
+    let exported = run(export.clone());
+    assert_ne!(place.exit_code(&export), 0, "it replaces no file");
+    let text = std::fs::read_to_string(place.folder.path().join("dave.jsonl")).unwrap();
+    assert_eq!(exported["records"], text.lines().count());
+    assert!(text.contains(created["account"].as_str().unwrap()), "{text}");
+
+    run(dave("delete", &["--yes"]));
+    assert_ne!(place.exit_code(&dave("export", &["--to", "gone.jsonl"])), 0);
+    assert!(!place.folder.path().join("gone.jsonl").exists());
 }
 
 /// The fixture is an export with every field of version 3, whose messages an import gives the same numbers.

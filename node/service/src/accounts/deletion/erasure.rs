@@ -57,6 +57,15 @@ pub(super) async fn run(accounts: Arc<Accounts>, turns: Arc<Semaphore>, deletion
     run.finish(BACKOFF_MAX).await;
 }
 
+/// Returns the conversations that an account has besides those of its list. No other account can read them,
+/// so they are removed even if sent messages are kept.
+pub(crate) fn own_conversations(account: &AccountId) -> [ConversationId; 2] {
+    [
+        placement::system_conversation(account),
+        placement::direct_conversation(account, account),
+    ]
+}
+
 /// Returns whether a removal needs another call.
 fn has_more(removal: Removal) -> Result<bool, Stopped> {
     match removal {
@@ -285,17 +294,9 @@ impl Erasure {
         Ok(())
     }
 
-    /// No other account can read these two, so they are removed even if sent messages are kept.
-    fn own_conversations(&self) -> [ConversationId; 2] {
-        [
-            placement::system_conversation(&self.account),
-            placement::direct_conversation(&self.account, &self.account),
-        ]
-    }
-
     async fn remove_own_conversations(&self, run: &mut Run<'_>) -> Result<(), Stopped> {
         let databases = &self.accounts.runtime.databases;
-        for conversation in self.own_conversations() {
+        for conversation in own_conversations(&self.account) {
             while has_more(databases.remove_conversation(&conversation).await?)? {
                 run.pace_at(placement::slot(&conversation.0)).await?;
             }
@@ -306,7 +307,7 @@ impl Erasure {
     async fn finish(&self, deletion: &Deletion) -> Result<(), Stopped> {
         let databases = &self.accounts.runtime.databases;
         let account = &self.account;
-        for conversation in self.own_conversations() {
+        for conversation in own_conversations(&self.account) {
             let traces = Withdrawal::Traces(Deleted::of(deletion), conversation, None);
             withdrawals::log(databases.store(), traces).await;
         }

@@ -18,6 +18,7 @@ mod repeat;
 pub mod segments;
 mod steps;
 
+pub(crate) use erasure::own_conversations;
 pub use repeat::repeat_erasure;
 
 use super::Accounts;
