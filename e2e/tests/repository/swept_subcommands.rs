@@ -9,7 +9,15 @@ use tim_e2e::generate::repository_root;
 const ROUTES: [(&str, &[&str]); 20] = [
     (
         "accounts",
-        &["GET /accounts", "POST /accounts", "POST /accounts/import", "PUT /accounts/{account}/block", "DELETE /accounts/{account}/block", "GET /accounts/{account}/export", "DELETE /accounts/{account}"],
+        &[
+            "GET /accounts",
+            "POST /accounts",
+            "POST /accounts/import",
+            "PUT /accounts/{account}/block",
+            "DELETE /accounts/{account}/block",
+            "GET /accounts/{account}/export",
+            "DELETE /accounts/{account}",
+        ],
     ),
     ("bots create", &["POST /bots"]),
     ("bots list", &["GET /bots"]),

@@ -19,8 +19,8 @@ mod verbs;
 
 pub use admin::{
     AdminOptions, BotsAction, BotsArguments, InvitationOptions, InvitationsAction, InvitationsArguments,
-    ListArguments, ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments, OneAccountOptions,
-    RevokeInvitationArguments, RoomsAction, RoomsArguments,
+    ListArguments, ListOptions, NewAccountOptions, NewBotArguments, NewInvitationArguments,
+    OneAccountOptions, RevokeInvitationArguments, RoomsAction, RoomsArguments,
 };
 pub use backup::{
     BackupAction, BackupArguments, BackupListArguments, CreateKeyArguments, RecoverKeysArguments,

@@ -46,7 +46,10 @@ pub fn all() -> Vec<(&'static str, Schema)> {
             "new-account.schema.json",
             schemars::schema_for!(NewAccountDocument),
         ),
-        ("account-action.schema.json", schemars::schema_for!(AccountActionDocument)),
+        (
+            "account-action.schema.json",
+            schemars::schema_for!(AccountActionDocument),
+        ),
         ("layout.schema.json", schemars::schema_for!(LayoutDocument)),
         ("network.schema.json", schemars::schema_for!(NetworkDocument)),
         ("rebalance.schema.json", schemars::schema_for!(RebalanceDocument)),

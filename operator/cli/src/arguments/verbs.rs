@@ -1,7 +1,8 @@
 //! The subcommands and their arguments.
 
 use super::admin::{
-    AdminOptions, BotsArguments, InvitationsArguments, ListOptions, NewAccountOptions, OneAccountOptions, RoomsArguments,
+    AdminOptions, BotsArguments, InvitationsArguments, ListOptions, NewAccountOptions, OneAccountOptions,
+    RoomsArguments,
 };
 use super::backup::{BackupArguments, RestoreArguments};
 use super::bench::BenchArguments;

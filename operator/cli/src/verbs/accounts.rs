@@ -104,11 +104,16 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArgum
         _ if arguments.new.name.is_some() => {
             return Err(Failure::usage("--name belongs to tim accounts create"));
         }
-        (AccountsAction::Ban | AccountsAction::Unban | AccountsAction::Export | AccountsAction::Delete, _) => {
+        (
+            AccountsAction::Ban | AccountsAction::Unban | AccountsAction::Export | AccountsAction::Delete,
+            _,
+        ) => {
             return one::run(terminal, global, arguments).await;
         }
         (AccountsAction::Import, _) if arguments.list.domain.is_some() => {
-            return Err(Failure::usage("tim accounts import takes no --domain").remedy("give each line its domain"));
+            return Err(
+                Failure::usage("tim accounts import takes no --domain").remedy("give each line its domain")
+            );
         }
         (AccountsAction::Import, Some(file)) => file,
         (AccountsAction::List, None) => {
@@ -121,8 +126,9 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &AccountsArgum
             .await;
         }
         _ => {
-            return Err(Failure::usage("tim accounts list takes no file or account")
-                .remedy("tim accounts list"));
+            return Err(
+                Failure::usage("tim accounts list takes no file or account").remedy("tim accounts list")
+            );
         }
     };
     let endpoint = if arguments.dry_run {

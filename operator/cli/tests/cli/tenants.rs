@@ -105,7 +105,16 @@ fn tenant_is_listed_exported_erased_and_imported_elsewhere() {
 
 fn account_is_banned_exported_and_deleted(place: &Place) {
     std::fs::write(place.folder.path().join("password"), "a long password").unwrap();
-    let create = ["accounts", "create", "--name", "dave", "--domain", "shop", "--password-file", "password"];
+    let create = [
+        "accounts",
+        "create",
+        "--name",
+        "dave",
+        "--domain",
+        "shop",
+        "--password-file",
+        "password",
+    ];
     let created = document(place, "new-account", &create);
     let dave = |action: &'static str, more: &[&'static str]| {
         [&["accounts", action, "name:dave", "--domain", "shop"][..], more].concat()

@@ -94,7 +94,8 @@ impl Subject<'_> {
         loop {
             let path = self.path("/export", after.as_deref().map(|after| ("after", after)));
             let page: Page = self.endpoint.waiting(terminal, &Call::get(&path)).await?;
-            file.write_all(page.lines.as_bytes()).map_err(|error| unwritable(to, &error))?;
+            file.write_all(page.lines.as_bytes())
+                .map_err(|error| unwritable(to, &error))?;
             records += page.lines.lines().count();
             after = page.next;
             if after.is_none() {
@@ -116,7 +117,12 @@ pub(super) fn check_options(arguments: &AccountsArguments) -> Outcome<()> {
     for (is_given, option, action, name) in [
         (options.seconds.is_some(), "--for", AccountsAction::Ban, "ban"),
         (options.to.is_some(), "--to", AccountsAction::Export, "export"),
-        (options.keep_messages, "--keep-messages", AccountsAction::Delete, "delete"),
+        (
+            options.keep_messages,
+            "--keep-messages",
+            AccountsAction::Delete,
+            "delete",
+        ),
         (options.yes, "--yes", AccountsAction::Delete, "delete"),
         (arguments.dry_run, "--dry-run", AccountsAction::Import, "import"),
     ] {
@@ -165,11 +171,16 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &Accoun
             } else {
                 ("erase", "erases")
             };
-            terminal.message(format!("This deletes {shown}, {effect} its messages, and cannot be undone."));
+            terminal.message(format!(
+                "This deletes {shown}, {effect} its messages, and cannot be undone."
+            ));
             confirm(terminal, account, options.yes)?;
             let path = subject.path("", Some(("messages", messages)));
             let untold = subject.change(Method::DELETE, &path, "").await?;
-            (untold, format!("{shown} is deleted. Its erasure continues in the background."))
+            (
+                untold,
+                format!("{shown} is deleted. Its erasure continues in the background."),
+            )
         }
         _ => return Err(Failure::usage("tim accounts export needs --to FILE")),
     };
