@@ -1,4 +1,4 @@
-"""A webhook endpoint that sends an email to a user who is away. docs/how-to/push.md explains it.
+"""A webhook endpoint that sends an email about a message that a user has missed. docs/how-to/push.md explains it.
 
 Usage: python3 notify.py --help
 """
@@ -11,6 +11,7 @@ import os
 import smtplib
 import ssl
 import time
+from collections import deque
 from email.message import EmailMessage, Message
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
@@ -19,14 +20,14 @@ from urllib.error import HTTPError
 from urllib.parse import quote, urlencode
 from urllib.request import Request, urlopen
 
-# A user gets no second email within this time, unless they have been online since.
+# After message.sent, a user gets no second email within this time, unless they have been online since.
 QUIET_SECONDS = 3600
 BODY_BYTES_MAX = 16 << 20
 TIMEOUT_SECONDS = 10
 
 log = logging.getLogger("notify")
 
-parser = argparse.ArgumentParser(description="Sends an email to a user who is away. Reads SMTP_USER and SMTP_PASSWORD.")
+parser = argparse.ArgumentParser(description="Sends emails about missed messages. Reads SMTP_USER and SMTP_PASSWORD.")
 parser.add_argument("--secret-file", type=Path, required=True, help="the file of webhooks.secret_file")
 parser.add_argument("--token-file", type=Path, required=True, help="an admin token with the role read")
 parser.add_argument("--sender", required=True, help="the From address")
@@ -41,6 +42,8 @@ TOKEN = options.token_file.read_text().strip()
 
 # The time of each account's last email. It also keeps a repeated event from sending a second one.
 notified: dict[str, float] = {}
+# The IDs of the newest message.unread events, because the node repeats a whole request that has failed.
+reminded: deque[str] = deque(maxlen=10_000)
 
 
 def is_signed(headers: Message, body: bytes) -> bool:
@@ -62,13 +65,13 @@ def read(path: str) -> dict[str, Any]:
         raise
 
 
-def address_of(account: str) -> str | None:
-    """Returns the address that the sign-on provider has verified. Without sign-on, ask your own user database."""
+def address_of(account: str, event: dict[str, Any]) -> str | None:
+    """Returns the verified handle or the declared name, if it is an address. Otherwise ask your own user database."""
     path = quote(account, safe="")
     profile = read(f"{path}/profile")
     if profile.get("deactivated") or read(path).get("blockedUntilUnixMillis"):
         return None
-    handle: str = profile.get("handle", "")
+    handle: str = profile.get("handle") or event.get("accountNames", {}).get(account, "")
     if "@" in handle and handle.isprintable():
         return handle
     log.warning("a user has no email address; see address_of")
@@ -93,7 +96,7 @@ def send_email(address: str, message: dict[str, Any]) -> None:
     email = EmailMessage()
     email["From"] = options.sender
     email["To"] = address
-    email["Subject"] = "You were mentioned in the chat" if room else "You have a new chat message"
+    email["Subject"] = "You have a new chat message"
     email["Auto-Submitted"] = "auto-generated"
     email.set_content(f"Read it at\n{options.chat}#{urlencode({**chat, 'mid': message['mid']})}\n", cte="7bit")
     with smtplib.SMTP(options.smtp, options.smtp_port, timeout=TIMEOUT_SECONDS) as smtp:
@@ -112,12 +115,14 @@ def on_event(event: dict[str, Any]) -> None:
     log.info("event %s", event["type"])
     if event["type"] in ("account.online", "account.offline"):
         notified.pop(event["account"], None)
-    if event["type"] != "message.sent":
-        return
-    for recipient in event["offlineRecipients"]:
+    if event["type"] == "message.unread" and event["id"] not in reminded:
+        if address := address_of(event["account"], event):
+            send_email(address, event["message"])
+        reminded.append(event["id"])
+    for recipient in event.get("offlineRecipients", []):
         account = recipient["account"]
         is_quiet = account in notified and time.monotonic() - notified[account] < QUIET_SECONDS
-        if not is_quiet and is_meant_for(event["message"], recipient) and (address := address_of(account)):
+        if not is_quiet and is_meant_for(event["message"], recipient) and (address := address_of(account, event)):
             send_email(address, event["message"])
             notified[account] = time.monotonic()
 

@@ -41,7 +41,7 @@ const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
 const EDIT_READS_MAX: usize = 4;
 /// For each of two caches of long lists, which then holds 200,000 conversations.
 const CACHE_BYTES_MAX: u64 = 16 << 20;
-const PREVIEWS: Previews = Previews {
+pub(crate) const PREVIEWS: Previews = Previews {
     reduce: view::preview,
     is_mention,
 };

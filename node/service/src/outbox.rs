@@ -37,6 +37,11 @@ pub trait Consumer: Send + Sync {
 
     fn limits(&self) -> Limits;
 
+    /// The time of the newest event that is due, in Unix nanoseconds. Later ones are no backlog yet.
+    fn due_until_ns(&self) -> i64 {
+        i64::MAX
+    }
+
     /// Delivers a batch. Fails with the reason if it cannot make an attempt.
     async fn deliver(&self, events: Vec<Event>, kind: Kind) -> Result<Delivery, String>;
 
@@ -210,6 +215,8 @@ impl Outbox {
         .await;
         let mut events = read.ok()?;
         events.retain(|event| step.until.is_none_or(|until| event.position() <= until));
+        let due_until_ns = self.consumer.due_until_ns();
+        events.retain(|event| event.at_ns <= due_until_ns);
         if step.kind == Kind::Head {
             waiting.oldest_ns = events.first().map(|oldest| oldest.at_ns);
             waiting.refusal.take_if(|_| events.is_empty());

@@ -336,6 +336,12 @@ impl Scan {
         self.unread.len() as u32
     }
 
+    /// Returns the oldest of the counted unread messages.
+    #[must_use]
+    pub fn first_unread(&self) -> Option<EventRef> {
+        self.unread.keys().next().copied()
+    }
+
     /// Returns the mentions of the viewer in the counted unread messages.
     pub fn unread_mentions(&self) -> impl Iterator<Item = &Mention> {
         self.unread.values().flatten()

@@ -161,6 +161,15 @@ impl Databases {
         self.inbox_summaries(account, keys, urgency).await
     }
 
+    /// Returns the key of a conversation for [`Self::inbox_summaries`], without reading a list.
+    pub fn inbox_key(&self, conversation: ConversationId) -> Result<InboxKey, Report> {
+        let (name, _) = self.place(&conversation.0);
+        match self.store.database(&name) {
+            Ok(database) => Ok(inbox::key(&database, conversation)),
+            Err(error) => Err(error.report()),
+        }
+    }
+
     /// Returns a summary for each of an account's conversations. See [`tim_store::inbox::summaries`].
     #[crate::boxed]
     pub async fn inbox_summaries(

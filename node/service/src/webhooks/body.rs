@@ -63,6 +63,7 @@ fn event(detailed: &Detailed) -> Option<Value> {
             Some(room) => message_change(*change, *target, entry, ("room", room.as_str()), &entry.sender),
             None => message_change(*change, *target, entry, ("to", peer.as_str()), peer),
         },
+        EventBody::Unread { account, room, entry } => unread(account, room.as_ref(), entry),
         EventBody::RoomChanged { room, change, by } => room_change(room, change, by),
         EventBody::Dropped { since_ns, count } => json!({
             "type": "events.dropped",
@@ -161,6 +162,14 @@ fn message(detailed: &Detailed, entry: &Entry, recipient: (&str, &str), shown_to
     })
 }
 
+fn unread(account: &AccountId, room: Option<&RoomId>, entry: &Entry) -> Value {
+    let message = match room {
+        Some(room) => sent(entry, ("room", room.as_str()), &entry.sender),
+        None => sent(entry, ("to", account.as_str()), account),
+    };
+    json!({"type": "message.unread", "account": account.as_str(), "message": message})
+}
+
 /// Returns the list, and whether it is incomplete.
 fn offline_recipients(offline: &Offline, sender: &AccountId) -> (Vec<Value>, bool) {
     let mut others = offline.accounts.iter().filter(|absent| absent.account != *sender);
@@ -216,6 +225,7 @@ pub(super) fn login_state(event: &Event) -> Option<Vec<u8>> {
         EventBody::Message { .. }
         | EventBody::RoomMessage { .. }
         | EventBody::RoomChanged { .. }
+        | EventBody::Unread { .. }
         | EventBody::Reported { .. }
         | EventBody::Dropped { .. }
         | EventBody::AccountDeleted { .. }

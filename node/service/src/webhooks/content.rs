@@ -5,7 +5,7 @@
 
 use tim_catalogue::Report;
 use tim_core::conversation::{Annotations, Entry};
-use tim_core::id::{ConversationId, Mid, Seq};
+use tim_core::id::{AccountId, ConversationId, Mid, RoomId, Seq};
 use tim_core::placement;
 use tim_node_runtime::databases::Databases;
 use tim_store::{Event, EventBody, MessageChange};
@@ -23,6 +23,13 @@ struct Source<'a> {
     change: Option<(MessageChange, Mid)>,
 }
 
+fn conversation_of(room: Option<&RoomId>, entry: &Entry, peer: &AccountId) -> ConversationId {
+    match room {
+        Some(room) => placement::room_conversation(room),
+        None => placement::direct_conversation(&entry.sender, peer),
+    }
+}
+
 impl<'a> Source<'a> {
     fn of((index, event): (usize, &'a Event)) -> Option<Self> {
         let (conversation, entry, change) = match event.happened.as_ref()? {
@@ -30,6 +37,9 @@ impl<'a> Source<'a> {
                 conversation, entry, ..
             } => (*conversation, entry, None),
             EventBody::RoomMessage { room, entry } => (placement::room_conversation(room), entry, None),
+            EventBody::Unread { account, room, entry } => {
+                (conversation_of(room.as_ref(), entry, account), entry, None)
+            }
             EventBody::MessageChanged {
                 change: change @ (MessageChange::Edited | MessageChange::Reacted),
                 target,
@@ -37,10 +47,7 @@ impl<'a> Source<'a> {
                 peer,
                 entry,
             } => {
-                let conversation = match room {
-                    Some(room) => placement::room_conversation(room),
-                    None => placement::direct_conversation(&entry.sender, peer),
-                };
+                let conversation = conversation_of(room.as_ref(), entry, peer);
                 (conversation, entry, Some((*change, *target)))
             }
             _ => return None,

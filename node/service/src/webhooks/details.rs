@@ -146,7 +146,9 @@ pub(super) async fn tenant_of(runtime: &Runtime, event: &Event) -> Result<Option
         Some(EventBody::Message { entry, .. }) => (None, &entry.sender),
         Some(EventBody::RoomMessage { room, entry }) => (Some(room), &entry.sender),
         Some(EventBody::RoomChanged { room, by, .. }) => (Some(room), by),
-        Some(EventBody::MessageChanged { room, entry, .. }) => (room.as_ref(), &entry.sender),
+        Some(EventBody::MessageChanged { room, entry, .. } | EventBody::Unread { room, entry, .. }) => {
+            (room.as_ref(), &entry.sender)
+        }
     };
     // A room whose founder was deleted without a successor has no tenant.
     if let Some(room) = room
@@ -240,21 +242,29 @@ async fn in_room(runtime: &Runtime, room: &RoomId) -> Result<Option<Offline>, Re
 }
 
 /// An account whose presence is unknown counts as offline: a needless push notification is better than a
-/// missing one. Addresses that this cluster does not host are omitted, because their sessions are never here.
+/// missing one.
 async fn without_session(runtime: &Runtime, accounts: Vec<AccountId>) -> Result<BTreeSet<AccountId>, Report> {
     let found = runtime.look_up_all(accounts).await.into_iter();
     let offline = found.filter(|(_, sessions)| sessions.is_empty());
-    let mut offline: BTreeSet<AccountId> = offline.map(|(account, _)| account).collect();
+    let offline: BTreeSet<AccountId> = offline.map(|(account, _)| account).collect();
+    hosted(runtime, offline).await
+}
+
+/// Omits the addresses that this cluster does not host, because their sessions are never here.
+pub(super) async fn hosted(
+    runtime: &Runtime,
+    mut accounts: BTreeSet<AccountId>,
+) -> Result<BTreeSet<AccountId>, Report> {
     if runtime.ids.has_addresses() {
-        let addresses: Vec<Address> = offline.iter().filter_map(Address::of).collect();
+        let addresses: Vec<Address> = accounts.iter().filter_map(Address::of).collect();
         let hosts = runtime.databases.hosts(&addresses).await?;
         for (address, host) in addresses.iter().zip(hosts) {
             if host.is_none_or(|host| host.hosting.is_none()) {
-                offline.remove(&address.account());
+                accounts.remove(&address.account());
             }
         }
     }
-    Ok(offline)
+    Ok(accounts)
 }
 
 async fn with_mutes(runtime: &Runtime, recipients: Vec<Recipient>) -> Result<Vec<Absent>, Report> {

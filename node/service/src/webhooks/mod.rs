@@ -5,9 +5,11 @@ pub mod bots;
 mod content;
 mod details;
 mod reachability;
+mod reminders;
 mod request;
 mod router;
 mod sender;
+mod unread;
 
 pub use sender::consumers;
 
@@ -84,6 +86,9 @@ impl Webhooks {
                 deletions: self.is_wanted(WebhookEvent::MessageDeleted),
             },
             is_routed: self.is_routed(),
+            reminder_room_members_max: self
+                .is_wanted(WebhookEvent::MessageUnread)
+                .then_some(unread::ROOM_MEMBERS_MAX),
             ..Announce::default()
         }
     }
@@ -126,13 +131,13 @@ impl Webhooks {
         cluster.into_iter().chain(own).collect()
     }
 
-    /// Returns the cluster's webhook and those of all tenants.
-    fn all_recipients(&self) -> Vec<Recipient> {
+    /// Returns the cluster's webhook and those of all tenants. With `event`, only those that receive it.
+    fn all_recipients(&self, event: Option<WebhookEvent>) -> Vec<Recipient> {
         let cluster = (Recipient::Webhook, &self.config);
         let tenants = self.tenants.values().map(|(to, own)| (*to, own));
         let configured = tenants
             .chain([cluster])
-            .filter(|(_, config)| !config.url.is_empty());
+            .filter(|(_, config)| !config.url.is_empty() && event.is_none_or(|event| wants(config, event)));
         configured.map(|(to, _)| to).collect()
     }
 
@@ -142,6 +147,7 @@ impl Webhooks {
             Recipient::Webhook => (self.config.url.as_str(), "webhooks.url"),
             Recipient::LoginStates => (self.config.login_states_url.as_str(), "webhooks.login_states_url"),
             Recipient::Router => return "the lookup of the events' tenants".to_owned(),
+            Recipient::Reminders => return "the lookup of unread messages".to_owned(),
             Recipient::Tenant(_) => {
                 let own = self.tenants.values().find(|(other, _)| *other == to);
                 (
@@ -199,6 +205,7 @@ fn name(to: Recipient) -> &'static str {
     match to {
         Recipient::Webhook | Recipient::Tenant(_) => "webhook",
         Recipient::Router => "router",
+        Recipient::Reminders => "reminders",
         Recipient::LoginStates => "login_states",
     }
 }

@@ -29,6 +29,7 @@ fn event_type(happened: &EventBody) -> Option<WebhookEvent> {
         EventBody::Presence { online: true, .. } => WebhookEvent::AccountOnline,
         EventBody::Presence { online: false, .. } => WebhookEvent::AccountOffline,
         EventBody::RoomChanged { .. } => WebhookEvent::RoomChanged,
+        EventBody::Unread { .. } => WebhookEvent::MessageUnread,
         EventBody::Reported { .. } => WebhookEvent::ReportCreated,
         EventBody::AccountDeleted { .. } => WebhookEvent::AccountDeleted,
         EventBody::MessageChanged { change, .. } => match change {
@@ -79,7 +80,7 @@ impl Consumer for Router {
             }
             let recipients = match event.happened.as_ref().map(event_type) {
                 Some(Some(kind)) => self.webhooks.recipients_of(tenant.as_ref(), kind),
-                Some(None) => self.webhooks.all_recipients(),
+                Some(None) => self.webhooks.all_recipients(None),
                 None => Vec::new(),
             };
             delivery

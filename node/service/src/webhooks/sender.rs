@@ -1,6 +1,7 @@
 //! The outbox consumer for one HTTP endpoint.
 
 use super::details::{self, Detailed};
+use super::reminders::Reminders;
 use super::request::{CONTENT_BYTES_PER_REQUEST_MAX, CONTENT_TOO_LARGE, Poster, Refusal, trial};
 use super::router::Router;
 use super::{Webhooks, body, name, reachability};
@@ -13,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tim_catalogue::{Report, node as causes};
+use tim_config::WebhookEvent;
 use tim_core::id::{DatabaseName, Slot};
 use tim_core::reachability::Dependency;
 use tim_core::tenant::Tenant;
@@ -67,6 +69,12 @@ pub fn consumers(runtime: &Arc<Runtime>, webhooks: &Arc<Webhooks>) -> Vec<Arc<dy
             webhooks: Arc::clone(webhooks),
         }));
     }
+    if webhooks.is_wanted(WebhookEvent::MessageUnread) {
+        consumers.push(Arc::new(Reminders {
+            runtime: Arc::clone(runtime),
+            webhooks: Arc::clone(webhooks),
+        }));
+    }
     consumers
 }
 
@@ -108,7 +116,7 @@ impl Consumer for Endpoint {
                 .map_err(|reason| format!("webhooks.secret_file: {reason}"))?;
         }
         let (accepted, result) = match self.to {
-            Recipient::Webhook | Recipient::Router | Recipient::Tenant(_) => {
+            Recipient::Webhook | Recipient::Router | Recipient::Reminders | Recipient::Tenant(_) => {
                 let events = details::add(&self.runtime, events, self.config.include_content).await;
                 self.send_batches(events.map_err(unreadable)?).await?
             }

@@ -33,9 +33,10 @@ pub struct Tenants {
     /// Settings of single tenants. Each `[[tenants.list]]` has a `domain`, and optionally `registration`,
     /// `webhook_queue`, `allow_non_friend_messages`, `erase_others_messages` and the tables `directory` (keys
     /// of `directory`), `jwt` (keys of `accounts.jwt` except `domain_claim`), `webhooks` (keys of `webhooks`
-    /// except `login_states_url`), `send_hook` (keys of `send_hook`), `push` (`web`, `apns`, `fcm`,
-    /// `ca_file`, `requests_max`, `timeout_millis`) and `quotas` (`messages_per_second`, `sessions_max`,
-    /// `stored_bytes_per_account_max`, `attachment_bytes_per_account_max`).
+    /// except `login_states_url` and `unread_after_seconds`), `send_hook` (keys of `send_hook`), `push`
+    /// (`web`, `apns`, `fcm`, `ca_file`, `requests_max`, `timeout_millis`) and `quotas`
+    /// (`messages_per_second`, `sessions_max`, `stored_bytes_per_account_max`,
+    /// `attachment_bytes_per_account_max`).
     pub list: Vec<TenantSettings>,
 }
 
@@ -269,6 +270,15 @@ impl TenantSettings {
             Some(webhooks) if !webhooks.login_states_url.is_empty() => {
                 let valid = "\"\", because only the cluster has this endpoint";
                 Err(LoadError::invalid("webhooks.login_states_url", "…", valid))
+            }
+            Some(webhooks) if webhooks.unread_after_seconds != Webhooks::default().unread_after_seconds => {
+                let seconds = webhooks.unread_after_seconds.to_string();
+                let valid = "the default, because the cluster's setting applies to all tenants";
+                Err(LoadError::invalid(
+                    "webhooks.unread_after_seconds",
+                    &seconds,
+                    valid,
+                ))
             }
             Some(webhooks) if !webhooks.url.is_empty() => {
                 let (first, last) = DOMAIN_NUMBERS.into_inner();

@@ -35,6 +35,9 @@ pub enum WebhookEvent {
     /// An account was deleted.
     #[serde(rename = "account.deleted")]
     AccountDeleted,
+    /// A message has stayed unread for `webhooks.unread_after_seconds`.
+    #[serde(rename = "message.unread")]
+    MessageUnread,
 }
 
 /// Section `[webhooks]`.
@@ -46,8 +49,11 @@ pub struct Webhooks {
     pub url: String,
     /// Event types to deliver: `message.sent`, `room.changed`, `account.online`, `account.offline`,
     /// `message.edited`, `message.reacted`, `message.deleted`, `report.created` and `account.deleted`.
-    /// `events.dropped` is always delivered.
+    /// `message.unread` is delivered only if you list it, and `events.dropped` always.
     pub events: Vec<WebhookEvent>,
+    /// How long a message stays unread before `message.unread` is sent, in seconds. The cluster's setting
+    /// applies to all tenants.
+    pub unread_after_seconds: u32,
     /// File with the signing secret, read for every request. Required if `url` is set.
     pub secret_file: Outbound,
     /// Includes the content in `message.sent`, `message.edited` and `message.reacted` events.
@@ -84,6 +90,7 @@ impl Default for Webhooks {
                 WebhookEvent::ReportCreated,
                 WebhookEvent::AccountDeleted,
             ],
+            unread_after_seconds: 300,
             secret_file: Outbound::default(),
             include_content: false,
             include_names: false,
@@ -112,6 +119,8 @@ impl Webhooks {
         }
         LoadError::in_range("webhooks.timeout_millis", self.timeout_millis, 100..=60_000)?;
         LoadError::in_range("webhooks.batch_max", u64::from(self.batch_max), 1..=1_000)?;
+        let unread_after = u64::from(self.unread_after_seconds);
+        LoadError::in_range("webhooks.unread_after_seconds", unread_after, 1..=86_400)?;
         match u64::from(self.waiting_max) {
             0 => Ok(()),
             waiting => LoadError::in_range("webhooks.waiting_max", waiting, 1_000..=10_000_000),

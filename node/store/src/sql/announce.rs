@@ -13,6 +13,8 @@ pub struct Announce {
     pub is_routed: bool,
     /// Set if messages wake devices: the most members of a room whose messages do.
     pub push_room_members_max: Option<u32>,
+    /// Set if messages queue reminders: the most members of a room whose messages do.
+    pub reminder_room_members_max: Option<u32>,
 }
 
 /// The changes to messages that add an event.

@@ -7,6 +7,7 @@ mod account_deletion;
 mod copies;
 mod departure;
 mod presence;
+mod reminder;
 
 use bytes::Bytes;
 use sea_orm::QueryResult;
@@ -36,6 +37,7 @@ pub use crate::sql::announce::{Announce, MessageChanges};
 pub(crate) use account_deletion::announce_deletion;
 pub(crate) use departure::{Departure, events_of_departure};
 pub use presence::{put_presence_events, reported_online};
+pub(crate) use reminder::reminder_of;
 
 /// Most events that are read at once.
 pub const MAX_EVENTS_READ: u32 = 1_000;
@@ -141,6 +143,8 @@ pub enum Recipient {
     LoginStates,
     /// The task that copies events to the queues of the cluster's and the tenants' webhooks.
     Router,
+    /// The task that waits until messages are old enough for `message.unread`.
+    Reminders,
     /// A tenant's webhook, by its queue number, which is at least 100.
     Tenant(u16),
 }
@@ -152,6 +156,7 @@ impl Recipient {
             Self::LoginStates => 2,
             // 3 is `ONLINE_MARKER`, and 4 is `PUSH_NOTICE`.
             Self::Router => 5,
+            Self::Reminders => 6,
             Self::Tenant(queue) => queue.into(),
         }
     }
@@ -216,6 +221,15 @@ pub enum EventBody {
     },
     /// An account's deletion has begun, or now erases its sent messages too. It needs feature level 8.
     AccountDeleted { account: AccountId, sent: SentMessages },
+    /// A message has stayed unread, and is the first such message of an account. It needs feature level 8.
+    Unread {
+        account: AccountId,
+        /// The room, unless the conversation is direct.
+        room: Option<RoomId>,
+        /// The message. Its body is empty unless content is included.
+        #[serde(with = "StoredEntry")]
+        entry: Entry,
+    },
 }
 
 impl EventBody {
@@ -224,6 +238,7 @@ impl EventBody {
         match self {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
+            | Self::Unread { entry, .. }
             | Self::MessageChanged { entry, .. } => Some(entry),
             Self::Presence { .. }
             | Self::RoomChanged { .. }
@@ -237,6 +252,7 @@ impl EventBody {
         match self {
             Self::Message { entry, .. }
             | Self::RoomMessage { entry, .. }
+            | Self::Unread { entry, .. }
             | Self::MessageChanged { entry, .. } => entry.mid,
             Self::Presence { .. }
             | Self::RoomChanged { .. }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::messenger::{in_room, with_peer};
 use crate::support::people::{OPEN, to_room};
 use crate::support::person::befriend;
 use crate::support::raw::Raw;
@@ -12,8 +13,9 @@ use aws_lc_rs::hmac;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tim_wire::Command;
+use tim_wire::extension::{TimRequest, op};
 use tim_wire::structs::operation;
+use tim_wire::{Command, Encoding};
 
 on_redis!(on_redis:
     sessions_of_a_crashed_node_are_reported_offline,
@@ -211,6 +213,62 @@ async fn account_deletion_is_reported_again_only_when_it_erases_more() {
             ["account.deleted", alice, "keep"],
             ["account.deleted", alice, "erase"]
         ])
+    );
+}
+
+#[tim_macros::scenario]
+async fn first_unread_message_is_reported_despite_a_crash() {
+    let receiver = Receiver::start().await;
+    let events = "events = [\"message.sent\", \"message.unread\"]\nunread_after_seconds = 20";
+    let mut cluster = prepare(1, &receiver, events);
+    cluster.run_all().await;
+    let (mut alice, bob, [alice_id, bob_id]) = friends(&cluster, [0, 0]).await;
+    bob.close().await;
+    let mut bob = Raw::online(cluster.port(0), "bob", None, Encoding::Json).await;
+
+    let read = alice.send_text(&bob_id, "read in time").await.mid;
+    let request = TimRequest {
+        mid: read,
+        ..with_peer(op::READ, &alice_id)
+    };
+    bob.call(request).await;
+    let revoked = alice.send_text(&bob_id, "revoked").await.mid.unwrap();
+    alice.revoke(&bob_id, revoked).await;
+    let first = alice.send_text(&bob_id, "first of a run").await.mid;
+    alice.send_text(&bob_id, "second of a run").await;
+
+    let muted = alice.new_room(OPEN, &[&bob_id]).await;
+    let mute = TimRequest {
+        muted: Some(true),
+        ..in_room(op::PREFERENCES, &muted)
+    };
+    bob.call(mute).await;
+    alice.send_text_in(&muted, "muted").await;
+    let room = alice.new_room(OPEN, &[&bob_id]).await;
+    alice.send_text_in(&room, "answered").await;
+    let answer = bob.send_text_in(&room, "the answer").await.mid;
+
+    receiver
+        .until("the messages", |it| of_type(it, "message.sent").len() >= 7)
+        .await;
+    assert!(of_type(&receiver, "message.unread").is_empty());
+    cluster.restart(0).await;
+    let reminded = |it: &Receiver| -> BTreeSet<String> {
+        let summary = |event: &Value| {
+            let message = &event["message"];
+            json!([event["account"], message["room"], message["mid"]]).to_string()
+        };
+        of_type(it, "message.unread").iter().map(summary).collect()
+    };
+    receiver
+        .until("the reminders", |it| reminded(it).len() >= 2)
+        .await;
+    // A wrong event could come from the other database's queue.
+    cluster.advance(Duration::from_secs(3)).await;
+    let expected = [json!([bob_id, null, first]), json!([alice_id, room, answer])];
+    assert_eq!(
+        reminded(&receiver),
+        BTreeSet::from(expected.map(|event| event.to_string()))
     );
 }
 

@@ -215,6 +215,8 @@ impl Writes {
                 };
                 self.events
                     .extend(outbox::event_of(database, &one.batch.conversation, &stored)?);
+                self.events
+                    .extend(outbox::reminder_of(database, &one.batch.conversation, &stored)?);
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use tim_core::conversation::{Entry, MemberState, QuietRuns, Room, RoomMember, Windows};
+use tim_core::conversation::{Entry, EventRef, MemberState, QuietRuns, Room, RoomMember, Windows};
 use tim_core::id::{AccountId, ConversationId, Epoch, Mid, Seq, Slot};
 use tim_core::inbox::{Mention, Mentions, Relationship, Scan, Summary};
 use tim_core::placement;
@@ -73,6 +73,8 @@ pub struct InboxDetails<P> {
     pub membership: Option<(Room, RoomMember)>,
     /// See [`Scan::unread`]. It is a lower bound if the scan reached its size limit.
     pub unread: u32,
+    /// See [`Scan::first_unread`].
+    pub first_unread: Option<EventRef>,
     /// The mentions that the read position does not cover, oldest first.
     pub unseen_mentions: Vec<Mention>,
     /// Whether the account has hidden the conversation, and nothing has put it back on the list.
@@ -262,6 +264,7 @@ async fn details_in<P: Send + Sync>(
             peer_read: member_state::read_position(transaction, key, peer, replica).await?,
             membership,
             unread: recent.scan.unread(),
+            first_unread: recent.scan.first_unread(),
             unseen_mentions,
             is_hidden: recent.scan.is_hidden() && !is_back,
             preview: recent.preview,

@@ -2,7 +2,7 @@
 
 use tim_core::id::Slot;
 
-use super::{Event, Recipient, event_row};
+use super::{Event, EventBody, Recipient, event_row};
 use crate::sql::entity;
 use crate::sql::error::StoreError;
 use crate::sql::fence::FenceState;
@@ -17,7 +17,12 @@ pub(super) fn copy_rows(
     let mut rows = Vec::with_capacity(copies.len());
     for (event, to) in copies {
         if let Some(happened) = &event.happened {
-            let id = database.keys().event_copy(&event.id, to.code());
+            let mut origin = event.id.to_vec();
+            // One reminder has a copy for each member.
+            if let EventBody::Unread { account, .. } = happened {
+                origin.extend_from_slice(account.as_str().as_bytes());
+            }
+            let id = database.keys().event_copy(&origin, to.code());
             let row = event_row(database, event.slot, id, to.code(), event.at_ns, happened)?;
             rows.push((event.slot, row));
         }
