@@ -45,8 +45,10 @@ TARGETS = {
     "Rows of a page": 200,
     "Ratio of log bytes": 2,
     "Ratio of times": 3,
+    "More statements": 0,
+    "More rows": 0,
+    "Ratio of CPU times": 1.2,
 }
-TARGETS |= {"More statements": 0, "More rows": 0, "Ratio of CPU times": 1.2}
 
 
 @contextmanager
@@ -76,29 +78,17 @@ def await_jobs(server: Server) -> None:
 
 
 def ids_of(server: Server, kind: str, names: list[Figures]) -> list[str]:
-    batches = (
-        names[first : first + LOOKUP_NAMES]
-        for first in range(0, len(names), LOOKUP_NAMES)
-    )
-    return [
-        found
-        for batch in batches
-        for found in server.call("POST", "/import/lookup", {kind: batch})[kind]
-    ]
+    batches = (names[first : first + LOOKUP_NAMES] for first in range(0, len(names), LOOKUP_NAMES))
+    return [found for batch in batches for found in server.call("POST", "/import/lookup", {kind: batch})[kind]]
 
 
 def account_ids(server: Server, accounts: Accounts) -> list[str]:
-    return ids_of(
-        server, "accounts", [accounts.named(number) for number in range(accounts.count)]
-    )
+    return ids_of(server, "accounts", [accounts.named(number) for number in range(accounts.count)])
 
 
 def import_room(server: Server, members: Accounts) -> str:
     """Returns the ID of a new room with these accounts, which must exist."""
-    server.seed(
-        [members.room("room", 0)],
-        (members.member("room", number) for number in range(1, members.count)),
-    )
+    server.seed([members.room("room", 0)], (members.member("room", number) for number in range(1, members.count)))
     return ids_of(server, "rooms", [members.named("room")])[0]
 
 
@@ -115,25 +105,14 @@ class Shop:
     token: str = ""
 
     def session(self, number: int = 0) -> closing[Session]:
-        session = Session(
-            self.server.nodes[0].ports["client"],
-            self.people.named(number)["name"],
-            PASSWORD,
-        )
+        session = Session(self.server.nodes[0].ports["client"], self.people.named(number)["name"], PASSWORD)
         session.catch_up()
         return closing(session)
 
     def mention(self) -> None:
         with self.session(1) as buyer:
             mentions = {"tim.mentions": self.ids[0]}
-            buyer.send(
-                {
-                    "msType": 3,
-                    "roomTid": {"node": self.first_room},
-                    "dataString": "Hello",
-                    "extend": mentions,
-                }
-            )
+            buyer.send({"msType": 3, "roomTid": {"node": self.first_room}, "dataString": "Hello", "extend": mentions})
 
     def login(self) -> Totals:
         # This receives the backlog, so that the next login has nothing new.
@@ -170,9 +149,7 @@ class Shop:
 
     def profile(self, viewer: int, target: int) -> Totals:
         def read(session: Session) -> None:
-            session.write(
-                frame(NODES, {"ntype": USER_INFO, "nodelist": [self.ids[target]]})
-            )
+            session.write(frame(NODES, {"ntype": USER_INFO, "nodelist": [self.ids[target]]}))
             if not session.receive(NODES).get("usermap"):
                 sys.exit("the profile is missing")
 
@@ -209,40 +186,23 @@ def import_shop(server: Server, prefix: str, rooms: int) -> Shop:
     people = Accounts(prefix, 2 + 2 * server.options.runs)
     if rooms < people.count:
         sys.exit(f"this many runs need at least {people.count} rooms")
-    members = (
-        people.member(f"room{number}", number) for number in range(1, people.count)
-    )
-    server.seed(
-        people.records(),
-        (people.room(f"room{number}", 0) for number in range(rooms)),
-        members,
-    )
+    members = (people.member(f"room{number}", number) for number in range(1, people.count))
+    server.seed(people.records(), (people.room(f"room{number}", 0) for number in range(rooms)), members)
     (first_room,) = ids_of(server, "rooms", [people.named("room1")])
-    return Shop(
-        server, people, account_ids(server, people), first_room, itertools.count(2)
-    )
+    return Shop(server, people, account_ids(server, people), first_room, itertools.count(2))
 
 
 def account(server: Server, add: Callable[[str, Values], None]) -> None:
     sizes = server.options.rooms
-    shops = [
-        import_shop(server, prefix, rooms)
-        for prefix, rooms in zip(("usual", "large"), sizes, strict=True)
-    ]
+    shops = [import_shop(server, prefix, rooms) for prefix, rooms in zip(("usual", "large"), sizes, strict=True)]
     await_jobs(server)
     for title, measure in ACCOUNT_ROWS.items():
         with attempt(server, title):
             for _ in range(server.options.runs):
                 usual, large = map(measure, shops)
                 values: dict[str, float] = {}
-                for name, few, many in (
-                    ("rows", usual.rows, large.rows),
-                    ("buffers", usual.buffers, large.buffers),
-                ):
-                    values |= {
-                        f"{sizes[0]:,} rooms: {name}": few,
-                        f"{sizes[1]:,} rooms: {name}": many,
-                    }
+                for name, few, many in (("rows", usual.rows, large.rows), ("buffers", usual.buffers, large.buffers)):
+                    values |= {f"{sizes[0]:,} rooms: {name}": few, f"{sizes[1]:,} rooms: {name}": many}
                     values[f"Ratio of {name}"] = many / max(1, few)
                 add(title, values)
 
@@ -261,23 +221,12 @@ class Marketplace:
         """Imports earlier orders, each with a buyer of its own and a message."""
         past, numbers = Accounts("past", count), range(self.imported, count)
         seller = self.people.named(0)
-        message: Figures = {
-            "type": "message",
-            "from": seller,
-            "text": "Thank you",
-            "sentAt": FIRST_MESSAGE_MILLIS,
-        }
+        message: Figures = {"type": "message", "from": seller, "text": "Thank you", "sentAt": FIRST_MESSAGE_MILLIS}
         self.server.seed(
             itertools.islice(past.records(), self.imported, None),
             (past.room(f"order{number}", number) for number in numbers),
-            (
-                past.member(f"order{number}", number) | {"account": seller}
-                for number in numbers
-            ),
-            (
-                message | {"id": number, "room": past.named(f"order{number}")}
-                for number in numbers
-            ),
+            (past.member(f"order{number}", number) | {"account": seller} for number in numbers),
+            (message | {"id": number, "room": past.named(f"order{number}")} for number in numbers),
         )
         self.imported = count
         await_jobs(self.server)
@@ -286,20 +235,12 @@ class Marketplace:
         """Returns the buyer and the room's ID."""
         buyer = next(self.buyers)
         path = f"/rooms/name:order-{buyer}"
-        declared = self.server.call(
-            "PUT", path, {"members": [self.ids[0], self.ids[buyer]]}
-        )
-        self.server.call("POST", f"{path}/messages", {"text": "Thank you"})
+        declared = self.server.call("PUT", path, {"members": [self.ids[0], self.ids[buyer]]})
+        self.server.call("POST", f"{path}/messages", {"id": 1, "text": "Thank you"})
         return buyer, declared["room"]
 
     def open_page(self, buyer: int, room_id: str) -> None:
-        with closing(
-            Session(
-                self.server.nodes[0].ports["client"],
-                self.people.named(buyer)["name"],
-                PASSWORD,
-            )
-        ) as session:
+        with closing(Session(self.server.nodes[0].ports["client"], self.people.named(buyer)["name"], PASSWORD)) as session:
             session.catch_up()
             session.call("conversations", limit=20)
             if not session.call("history", room=room_id, limit=20).get("messages"):
@@ -312,48 +253,26 @@ class Marketplace:
         before = sum(map(cpu_seconds, pids))
         placed = [self.order() for _ in range(TIMED_ORDERS)]
         millis = 1_000 * (sum(map(cpu_seconds, pids)) - before) / TIMED_ORDERS
-        counts = [
-            (cost(server, self.order).rows, counter.calls())
-            for _ in range(COUNTED_ORDERS)
-        ]
-        pages = [
-            cost(server, partial(self.open_page, *order)).rows
-            for order in placed[:COUNTED_ORDERS]
-        ]
+        counts = [(cost(server, self.order).rows, counter.calls()) for _ in range(COUNTED_ORDERS)]
+        pages = [cost(server, partial(self.open_page, *order)).rows for order in placed[:COUNTED_ORDERS]]
         rows, statements = map(statistics.median, zip(*counts, strict=True))
-        return {
-            "statements": statements,
-            "rows": rows,
-            "CPU ms": millis,
-            "page": statistics.median(pages),
-        }
+        return {"statements": statements, "rows": rows, "CPU ms": millis, "page": statistics.median(pages)}
 
 
 def orders(server: Server, add: Callable[[str, Values], None]) -> None:
     sizes, runs = sorted(server.options.orders), server.options.runs
     people = Accounts("customer", 1 + measured_orders(server.options))
     server.seed(people.records())
-    market = Marketplace(
-        server, people, account_ids(server, people), itertools.count(1)
-    )
+    market = Marketplace(server, people, account_ids(server, people), itertools.count(1))
     measured = []
     for size in sizes:
         market.grow_to(size)
         measured.append([market.measure() for _ in range(runs)])
     for few, many in zip(*measured, strict=True):
         by_size = list(zip(sizes, (few, many), strict=True))
-        values = {
-            f"{size:,} orders: {name}": each[name]
-            for name in ("statements", "rows", "CPU ms")
-            for size, each in by_size
-        }
-        values |= {
-            f"More {name}": many[name] - few[name] for name in ("statements", "rows")
-        }
-        add(
-            "a new order",
-            values | {"Ratio of CPU times": many["CPU ms"] / few["CPU ms"]},
-        )
+        values = {f"{size:,} orders: {name}": each[name] for name in ("statements", "rows", "CPU ms") for size, each in by_size}
+        values |= {f"More {name}": many[name] - few[name] for name in ("statements", "rows")}
+        add("a new order", values | {"Ratio of CPU times": many["CPU ms"] / few["CPU ms"]})
         values = {f"{size:,} orders: rows": each["page"] for size, each in by_size}
         add("a buyer's page", values | {"More rows": many["page"] - few["page"]})
 
@@ -370,10 +289,7 @@ def room(server: Server, add: Callable[[str, Values], None]) -> None:
     with attempt(server, "declaration"):
         started = time.monotonic()
         room_id = server.call("PUT", "/rooms/name:everyone", {"members": ids})["room"]
-        add(
-            f"declaration of {members.count:,} members",
-            {"Seconds": time.monotonic() - started},
-        )
+        add(f"declaration of {members.count:,} members", {"Seconds": time.monotonic() - started})
     # A build that cannot declare the room still has its pages measured.
     path = f"/rooms/{room_id or import_room(server, members)}/members?limit={PAGE}"
     await_jobs(server)
@@ -381,16 +297,11 @@ def room(server: Server, add: Callable[[str, Values], None]) -> None:
 
     def read_page() -> None:
         cursor = pages[-1].get("next") if pages else None
-        pages.append(
-            server.call("GET", f"{path}&cursor={quote(cursor)}" if cursor else path)
-        )
+        pages.append(server.call("GET", f"{path}&cursor={quote(cursor)}" if cursor else path))
 
     for _ in range(server.options.runs):
         totals = cost(server, read_page)
-        add(
-            f"a page of {PAGE} members",
-            {"Rows of a page": totals.rows, "Buffers": totals.buffers},
-        )
+        add(f"a page of {PAGE} members", {"Rows of a page": totals.rows, "Buffers": totals.buffers})
 
 
 def reactions(server: Server, add: Callable[[str, Values], None]) -> None:
@@ -399,19 +310,11 @@ def reactions(server: Server, add: Callable[[str, Values], None]) -> None:
         sys.exit(f"set --reactions to at least {FEW_REACTIONS + REACTION_SAMPLES}")
     server.seed(fans.records())
     ids, room_id = account_ids(server, fans), import_room(server, fans)
-    sent = server.call(
-        "POST",
-        f"/accounts/{ids[0]}/messages",
-        {"id": 1, "room": room_id, "text": "Hello"},
-    )
+    sent = server.call("POST", f"/accounts/{ids[0]}/messages", {"id": 1, "room": room_id, "text": "Hello"})
     await_jobs(server)
 
     def react(fan: str) -> None:
-        server.call(
-            "PUT",
-            f"/accounts/{fan}/rooms/{room_id}/history/{sent['message']['number']}/reaction",
-            {"text": "+"},
-        )
+        server.call("PUT", f"/accounts/{fan}/rooms/{room_id}/history/{sent['message']['number']}/reaction", {"text": "+"})
 
     def log_bytes(fan: str) -> int:
         return cost(server, lambda: react(fan)).log_bytes
@@ -421,39 +324,20 @@ def reactions(server: Server, add: Callable[[str, Values], None]) -> None:
             list(pool.map(react, group[:-REACTION_SAMPLES]))
         return statistics.median(map(log_bytes, group[-REACTION_SAMPLES:]))
 
-    few, many = (
-        log_bytes_of_the_last(ids[:FEW_REACTIONS]),
-        log_bytes_of_the_last(ids[FEW_REACTIONS:]),
-    )
-    values = {
-        f"Log bytes of reaction {FEW_REACTIONS}": few,
-        f"Of reaction {fans.count:,}": many,
-    }
+    few, many = log_bytes_of_the_last(ids[:FEW_REACTIONS]), log_bytes_of_the_last(ids[FEW_REACTIONS:])
+    values = {f"Log bytes of reaction {FEW_REACTIONS}": few, f"Of reaction {fans.count:,}": many}
     add("one more reaction", values | {"Ratio of log bytes": many / max(1, few)})
 
 
 def tenant_records(people: Accounts) -> Iterator[Figures]:
     """Each room has two members, who also write to each other."""
     yield from people.records()
-    yield from (
-        people.room(f"room{number}", 2 * number) for number in range(TENANT_ROOMS)
-    )
-    yield from (
-        people.member(f"room{number}", 2 * number + 1) for number in range(TENANT_ROOMS)
-    )
+    yield from (people.room(f"room{number}", 2 * number) for number in range(TENANT_ROOMS))
+    yield from (people.member(f"room{number}", 2 * number + 1) for number in range(TENANT_ROOMS))
     for number in range(TENANT_MESSAGES):
         turn, pair = divmod(number, TENANT_ROOMS)
-        target = (
-            {"room": people.named(f"room{pair}")}
-            if turn % 2
-            else {"to": people.named(2 * pair + 1)}
-        )
-        message = {
-            "type": "message",
-            "id": number,
-            "from": people.named(2 * pair),
-            "text": f"Message {number}",
-        }
+        target = {"room": people.named(f"room{pair}")} if turn % 2 else {"to": people.named(2 * pair + 1)}
+        message = {"type": "message", "id": number, "from": people.named(2 * pair), "text": f"Message {number}"}
         yield message | target | {"sentAt": FIRST_MESSAGE_MILLIS + number}
 
 
@@ -473,18 +357,9 @@ def export(server: Server, add: Callable[[str, Values], None]) -> None:
         import_seconds, import_calls = timed(f"bulk-import {path}")
         # This waits until the new accounts and rooms are indexed, which a cluster does once.
         server.host.tim(f"rooms list --domain {domain}")
-        seconds, calls = timed(
-            f"tenants export {domain} {server.host.directory / domain}"
-        )
-        values = {
-            "Import, s": import_seconds,
-            "Export, s": seconds,
-            "Ratio of times": seconds / import_seconds,
-        }
-        add(
-            "a tenant",
-            values | {"Statements of the import": import_calls, "Of the export": calls},
-        )
+        seconds, calls = timed(f"tenants export {domain} {server.host.directory / domain}")
+        values = {"Import, s": import_seconds, "Export, s": seconds, "Ratio of times": seconds / import_seconds}
+        add("a tenant", values | {"Statements of the import": import_calls, "Of the export": calls})
 
 
 # The export comes first, because it would wait until the other parts' accounts are indexed.
@@ -503,20 +378,14 @@ def check_targets(server: Server, results: Results) -> None:
     for case, (column, target) in itertools.product(results.cases, TARGETS.items()):
         is_measured = case.startswith(server.name) and results.values(case, column)
         if is_measured and (median := results.median(case, column)) > target:
-            server.fail(
-                f"{case.removeprefix(f'{server.name}: ')}: {column.lower()}: {median:,.1f}; the target is {target}"
-            )
+            server.fail(f"{case.removeprefix(f'{server.name}: ')}: {column.lower()}: {median:,.1f}; the target is {target}")
 
 
 def large_data(options: argparse.Namespace, root: Path) -> None:
     config: Figures = {
         # A profile is then visible only through a shared room.
         "accounts": {"reach": "assigned"},
-        "limits": {
-            "rooms_per_account_max": max(
-                *options.rooms, max(options.orders) + measured_orders(options)
-            )
-        },
+        "limits": {"rooms_per_account_max": max(*options.rooms, max(options.orders) + measured_orders(options))},
         "sessions": {"login_interval_seconds": 0, "offline_notices": False},
         "search": {"requests_per_minute": 0},
     }
