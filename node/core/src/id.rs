@@ -298,6 +298,13 @@ impl MessageKey {
         self.0[6..10] == Self::ADMINISTRATOR
     }
 
+    /// Marks the key of a message that is neither unread nor pushed. Only the backend's messages can be.
+    #[must_use]
+    pub fn silenced(mut self) -> Self {
+        self.0[6..10].copy_from_slice(b"slnt");
+        self
+    }
+
     /// Marks the key of an empty reaction with the `mid` of the reaction that it removes.
     #[must_use]
     pub fn removing(mut self, reaction: Mid) -> Self {

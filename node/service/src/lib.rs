@@ -74,6 +74,7 @@ pub use principal::Principal;
 pub use principal::local_store::LocalStore;
 pub use search::Search;
 pub use send::SendPath;
+pub use send::backend::Posting;
 pub use send::moderate::Unmoderated;
 pub use send::once::Sent;
 pub use send::rooms::names_another;

@@ -141,6 +141,14 @@ impl Principal {
         }
     }
 
+    /// The author of the backend's messages. Its address is their mark, because no account can have it.
+    pub fn backend() -> Self {
+        Self {
+            address: Arc::new(Tid::of(AccountId::system().as_str())),
+            ..Self::system()
+        }
+    }
+
     /// The sender of system messages.
     pub fn system() -> Self {
         Self {

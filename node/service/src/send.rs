@@ -2,6 +2,7 @@
 
 mod attachment;
 pub(crate) mod audience;
+pub(crate) mod backend;
 mod friend_requests;
 pub(crate) mod mention_rule;
 mod messaging;

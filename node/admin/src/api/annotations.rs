@@ -1,9 +1,9 @@
-//! Edits, reactions and revokes on behalf of an account.
+//! Edits, reactions and revokes on behalf of an account, and edits of the backend's messages.
 
 use super::OrProblem;
 use super::body::{Body, Path};
 use super::messages::bytes;
-use crate::access::{AccountRef, Actor, ActorWithPeer, Concerned, Operate, RoomRef};
+use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Concerned, Operate, RoomRef};
 use crate::operations;
 use crate::problem::Problem;
 use axum::http::StatusCode;
@@ -11,7 +11,7 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_node_service::messenger::Chat;
-use tim_node_service::tim;
+use tim_node_service::{Principal, tim};
 use tim_wire::extension::message::{EDIT, REACTION, REACTION_BYTES_MAX};
 use tim_wire::structs::message_kind;
 use tim_wire::structs::operation::REVOKE;
@@ -89,6 +89,22 @@ pub(super) async fn edit_in_room(
 ) -> Result<StatusCode, Problem> {
     let chat = Chat::Room(actor.caller.room("room", &room).await?);
     send(actor, (chat, &number), given.message()?).await
+}
+
+/// Edits a message that the backend has posted, also in a closed room.
+///
+/// A message with `visibleTo` cannot be edited. Delete it, and post another.
+#[utoipa::path(put, path = "/api/v1/rooms/{room}/history/{number}", tag = "messages",
+    operation_id = "editBackendMessage", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
+    request_body = MessageEdit, responses((status = 204, description = "The message was edited."), OrProblem))]
+pub(super) async fn edit_as_backend(
+    caller: Caller<Admin>,
+    Path((room, number)): Path<(RoomRef, String)>,
+    Body(given): Body<MessageEdit>,
+) -> Result<StatusCode, Problem> {
+    let chat = Chat::Room(caller.room("room", &room).await?);
+    let principal = Principal::backend();
+    send(Actor { caller, principal }, (chat, &number), given.message()?).await
 }
 
 /// Sets or removes an account's reaction to a direct message.

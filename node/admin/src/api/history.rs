@@ -12,9 +12,10 @@ use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_core::id::Mid;
+use tim_core::id::{AccountId, Mid};
 use tim_node_service::history::{HistoryScope, PageRange};
 use tim_wire::extension::TimHistoryItem;
+use tim_wire::extension::message::{DISPLAYED_AUTHOR, VISIBLE_TO};
 use utoipa::{IntoParams, ToSchema};
 
 /// Default page size.
@@ -44,12 +45,18 @@ pub(super) struct Part {
 pub(super) struct Message {
     /// Sequence number within the conversation.
     number: i64,
-    /// Account ID of the sender.
+    /// Account ID of the sender. In a message of the backend, the account to display, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     from: Option<AccountIdentifier>,
     /// Set if the sender is a bot account.
     #[serde(skip_serializing_if = "Option::is_none")]
     bot: Option<bool>,
+    /// Set if the backend has posted it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backend: Option<bool>,
+    /// The only members who can read a message of the backend. Omitted if all can.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    visible_to: Option<Vec<AccountIdentifier>>,
     /// Time the message was stored, in Unix milliseconds.
     unix_millis: i64,
     /// Operation type: 1 for an ordinary message; higher values are application-defined.
@@ -125,10 +132,24 @@ pub(super) fn shown(item: TimHistoryItem) -> Message {
         .map(|reaction| (AccountIdentifier::from(reaction.account), reaction.text))
         .collect();
     let base64 = |bytes: bytes::Bytes| base64::engine::general_purpose::STANDARD.encode(bytes);
+    let is_by_backend = message.from_node() == Some(AccountId::system().as_str());
+    // A node of 0.8.0 lets any client set these keys.
+    let of_backend = |key: &str| {
+        let extend = message.extend.as_ref().filter(|_| is_by_backend)?;
+        extend.get(key).cloned().map(AccountIdentifier::from)
+    };
+    let displayed = of_backend(DISPLAYED_AUTHOR);
+    let visible_to = of_backend(VISIBLE_TO).map(|member| vec![member]);
     Message {
         number: message.mid.unwrap_or_default(),
         bot: message.is_from_bot().then_some(true),
-        from: message.from_tid.map(|tid| tid.node.into()),
+        backend: is_by_backend.then_some(true),
+        visible_to,
+        from: if is_by_backend {
+            displayed
+        } else {
+            message.from_tid.map(|tid| tid.node.into())
+        },
         unix_millis: message.timestamp.unwrap_or_default() / 1_000_000,
         operation: message.od_type,
         text: message.data_string,

@@ -12,6 +12,8 @@ mod annotations;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod attachments;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
+mod backend_messages;
+#[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]
 mod blocks;
 pub(crate) mod body;
 #[allow(unused_qualifications, reason = "utoipa's macros name types by their path")]

@@ -3,8 +3,8 @@
 
 use super::route::Route;
 use super::{
-    account_export, accounts, annotations, attachments, blocks, bots, bulk_import, cluster, conversations,
-    declarations, deleted_rooms, deletions, devices, federation, history, identities, import,
+    account_export, accounts, annotations, attachments, backend_messages, blocks, bots, bulk_import, cluster,
+    conversations, declarations, deleted_rooms, deletions, devices, federation, history, identities, import,
     invitation_codes, invitations, lists, messages, moderation, permissions, pins, push, reports, rewinds,
     rooms, rosters, send, sessions, storage, streamed_messages, takeover, tenant_data, tenants, unread,
     virtual_rooms,
@@ -74,6 +74,8 @@ routes! {
     bots::set_webhook:                  Admin,   OwnTenant, NoBots;
     bots::remove_webhook:               Admin,   OwnTenant, NoBots;
     send::send:                         Admin,   OwnTenant, AnyBot, with_content;
+    backend_messages::post:             Admin,   OwnTenant, NoBots, with_content;
+    annotations::edit_as_backend:       Admin,   OwnTenant, NoBots, with_content;
     messages::tell:                     Operate, OwnTenant, NoBots, with_content;
     messages::send_as:                  Admin,   NoTenants, NoBots, with_content;
     virtual_rooms::create:              Operate, OwnTenant, NoBots;

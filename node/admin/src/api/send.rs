@@ -102,13 +102,16 @@ impl References {
     }
 }
 
+/// Returns a message's `id`, which comes from its request or from its key.
+pub(super) fn required_id(id: Option<i64>) -> Result<i64, Problem> {
+    let observed = "is missing; set it, or the header Idempotency-Key";
+    id.ok_or_else(|| Problem::invalid(&MISSING_FIELD, "id", observed))
+}
+
 impl NewMessage {
     /// Returns the message without a recipient. `mentions` has IDs in place of names.
     fn content(self, id_of_key: Option<i64>, mentions: Vec<String>) -> Result<TimMessage, Problem> {
-        let Some(id) = self.id.map(|id| id.0).or(id_of_key) else {
-            let observed = "is missing; set it, or the header Idempotency-Key";
-            return Err(Problem::invalid(&MISSING_FIELD, "id", observed));
-        };
+        let id = required_id(self.id.map(|id| id.0).or(id_of_key))?;
         if self.text.is_none() && self.data.is_none() && self.attachment.is_none() {
             return Err(Problem::field("text", "text, data or attachment is required"));
         }
@@ -196,6 +199,10 @@ pub(super) async fn send(
         Ok((sent, effect))
     });
     let sent = caller.change("send_message", concerned, work).await?;
+    Ok(response(sent))
+}
+
+pub(super) fn response(sent: Sent) -> (StatusCode, Json<SentMessage>) {
     let status = if sent.is_repeat {
         StatusCode::OK
     } else {
@@ -209,7 +216,7 @@ pub(super) async fn send(
         message: shown(item),
         deleted: sent.is_erased,
     };
-    Ok((status, Json(stored)))
+    (status, Json(stored))
 }
 
 /// Stores the key's message, or compares the request with the stored one. A message that an edit or the send

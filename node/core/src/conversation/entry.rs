@@ -250,7 +250,7 @@ pub struct Entry {
     pub client_id: Option<i64>,
     /// Unix nanoseconds. It increases with every entry of a conversation, so sorting by it keeps the order.
     pub timestamp_ns: i64,
-    /// The only recipients of a room notice. Empty if the kind determines the recipients.
+    /// The only recipients of a room's notice or message. Empty if the kind determines the recipients.
     pub audience: Vec<AccountId>,
     /// Opaque to this crate; empty for a tombstone.
     pub body: Bytes,
@@ -289,6 +289,32 @@ impl Entry {
         }
     }
 
+    /// Returns whether the backend has posted it to a room.
+    #[must_use]
+    pub fn is_by_backend(&self) -> bool {
+        self.kind == EntryKind::RoomMessage && self.sender.is_reserved()
+    }
+
+    /// Returns whether `account` may know a message's content, if it may read the conversation. This is the
+    /// one rule for `visibleTo`: delivery, previews and [`Visibility`](crate::inbox::Visibility) all ask it.
+    #[must_use]
+    pub fn is_for(&self, account: &AccountId) -> bool {
+        self.is_for_all() || self.audience.contains(account)
+    }
+
+    /// Returns whether a message is for every member, so that it may enter what they share, such as pins.
+    #[must_use]
+    pub fn is_for_all(&self) -> bool {
+        self.audience.is_empty()
+    }
+
+    /// Returns whether a message can be unread for `account`, and wake its devices.
+    #[must_use]
+    pub fn notifies(&self, account: &AccountId) -> bool {
+        let is_silent = self.sender.is_reserved() && self.key == self.key.silenced();
+        self.is_for(account) && !is_silent
+    }
+
     /// Returns whether sessions of `account` receive this entry. A hidden entry still counts as delivered and
     /// acknowledged, so that the sequence has no gaps.
     #[must_use]
@@ -298,7 +324,6 @@ impl Entry {
             | EntryKind::Application
             | EntryKind::Revoke
             | EntryKind::Burn
-            | EntryKind::RoomMessage
             | EntryKind::RoomRevoke
             | EntryKind::FriendAccepted
             | EntryKind::System
@@ -307,6 +332,7 @@ impl Entry {
             | EntryKind::RoomEdit
             | EntryKind::RoomReaction
             | EntryKind::RoomApplication => true,
+            EntryKind::RoomMessage => self.is_for(account),
             EntryKind::RoomApplied
             | EntryKind::RoomPassed
             | EntryKind::RoomRefused

@@ -411,6 +411,10 @@ impl Decider<'_> {
             is_encrypted,
         };
         let step = room::judge(&found, operation, submission)?;
+        // Another data centre may run a version that would show the message to every member.
+        if step.kind.is_message() && !step.audience.is_empty() && self.replication.is_some() {
+            return Err(Refusal::NotAllowed);
+        }
         Ok(Allowed {
             step: Some(step),
             target: self.target(submission)?,

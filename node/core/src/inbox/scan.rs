@@ -191,10 +191,14 @@ impl Scan {
         let shows =
             |window: &Window| window.after < entry.seq && window.until.is_none_or(|until| entry.seq <= until);
         let is_inside = entry.seq > self.floor && self.visible.iter().any(shows);
-        entry.kind.is_message() && is_inside && !self.state.cleared.contains(entry.mid())
+        let is_message = entry.kind.is_message() && entry.is_for(&self.viewer);
+        is_message && is_inside && !self.state.cleared.contains(entry.mid())
     }
 
     fn count(&mut self, entry: &Entry) {
+        if !entry.notifies(&self.viewer) {
+            return;
+        }
         let mid = entry.mid();
         let id = entry.key;
         let mention = (self.is_mention)(entry, &self.viewer).then(|| Mention::new(entry, mid));

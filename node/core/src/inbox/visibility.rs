@@ -2,7 +2,7 @@
 //! account applies this.
 
 use crate::conversation::{Entry, Prefix, Room, RoomMember, Windows};
-use crate::id::{Mid, Seq};
+use crate::id::{AccountId, Mid, Seq};
 
 /// Where a page of history starts, and in which direction it runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub struct Visibility {
     pub windows: Option<Windows>,
     /// The messages that the account has cleared.
     pub cleared: Prefix,
+    /// The member of a room who reads. `None` for an administrator, and in a direct conversation.
+    member: Option<AccountId>,
 }
 
 impl Visibility {
@@ -51,10 +53,14 @@ impl Visibility {
         Self::within((seq > Seq(0)).then_some(windows))
     }
 
-    /// Shows everything, or only the periods of membership if the room hides its history.
+    /// Shows the messages that are for a member: all of them, or only those from the periods of its
+    /// membership if the room hides its history.
     #[must_use]
     pub fn of(room: &Room, member: &RoomMember) -> Self {
-        Self::within(room.settings.history_hidden.then(|| member.windows.clone()))
+        Self {
+            member: Some(member.account.clone()),
+            ..Self::within(room.settings.history_hidden.then(|| member.windows.clone()))
+        }
     }
 
     /// Shows the entries inside `windows`, or all of them.
@@ -63,6 +69,7 @@ impl Visibility {
         Self {
             windows,
             cleared: Prefix::default(),
+            member: None,
         }
     }
 
@@ -75,10 +82,16 @@ impl Visibility {
     /// Returns whether the account may read an entry.
     #[must_use]
     pub fn shows(&self, entry: &Entry) -> bool {
-        self.shows_at(entry.seq, entry.mid())
+        self.shows_at(entry.seq, entry.mid()) && !self.withholds(entry)
     }
 
-    /// [`Self::shows`] for an entry that has not been read.
+    /// Returns whether a message is only for other members, which its position does not tell.
+    #[must_use]
+    pub fn withholds(&self, entry: &Entry) -> bool {
+        self.member.as_ref().is_some_and(|member| !entry.is_for(member))
+    }
+
+    /// [`Self::shows`] for an entry that has not been read. It may still be [withheld](Self::withholds).
     #[must_use]
     pub fn shows_at(&self, seq: Seq, mid: Mid) -> bool {
         let is_inside = self.windows.as_ref().is_none_or(|all| all.contains(seq));

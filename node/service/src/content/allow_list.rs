@@ -12,16 +12,19 @@ use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_node_runtime::session::Envelope;
 use tim_wire::extension::message::{
     ADDED_MENTIONS, ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, BURNABLE,
-    CONTENT_WITHHELD, EDIT, ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE, KEY_EPOCH, MENTIONS,
-    REACTION, REPLY_TO, TRUNCATED,
+    CONTENT_WITHHELD, DISPLAYED_AUTHOR, EDIT, ENCRYPTED_PLACEHOLDER, EVERYONE, FORWARDED, INCOMPLETE,
+    KEY_EPOCH, MENTIONS, REACTION, REPLY_TO, SILENT, TRUNCATED, VISIBLE_TO,
 };
 use tim_wire::structs::message_kind;
 use tim_wire::structs::operation::{APPLICATION_FIRST, BUSINESS, NORMAL, STREAM};
 use tim_wire::{IdScheme, Tid, TimMessage, TimPresence};
 
 /// The keys of `extend` that only the server sets.
-const SERVER_KEYS: [&str; 7] = [
+const SERVER_KEYS: [&str; 10] = [
     BOT,
+    DISPLAYED_AUTHOR,
+    SILENT,
+    VISIBLE_TO,
     ATTACHMENT_NAME,
     ATTACHMENT_TYPE,
     ATTACHMENT_SIZE,

@@ -310,6 +310,8 @@ impl Output<'_> {
         annotated: &Annotated,
     ) -> Result<TimHistoryItem, Option<&'static str>> {
         match (self.party(&entry.sender), item(entry, annotated, &entry.sender)) {
+            // An import could restore neither their mark nor their audience.
+            _ if entry.is_by_backend() => Err(Some("messages left out because the backend has posted them")),
             (Party::Erased, _) => Err(None),
             (Party::Foreign, _) => Err(Some("messages left out because the sender has another domain")),
             (_, None) => Err(Some("messages left out because they are damaged")),

@@ -82,8 +82,10 @@ impl Service {
         let pins = pins?;
         if change.pinned {
             let found = databases.entry_by_mid(&conversation, change.mid).await?;
-            if !found.is_some_and(|entry| entry.kind.is_message() && visibility.shows(&entry)) {
-                return Err(Refusal::NoSuchMessage.into());
+            let found = found.filter(|entry| entry.kind.is_message() && visibility.shows(entry));
+            if !found.ok_or(Refusal::NoSuchMessage)?.is_for_all() {
+                let detail = "request.mid: the message is for one member, and pins are for all; pin another";
+                return Err(Error::Invalid(detail.to_owned()));
             }
         }
         if pins.contains(&change.mid) == change.pinned {

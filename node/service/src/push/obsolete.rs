@@ -70,6 +70,7 @@ pub(super) async fn erased(
             let is_missed = |entry: &Entry| {
                 let seq = entry.seq;
                 entry.sender != device.account
+                    && entry.notifies(&device.account)
                     && registration.is_new(entry.timestamp_ns / 1_000_000)
                     && !positions.has_passed(device, MessageRef { conversation, seq })
             };

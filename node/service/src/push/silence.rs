@@ -1,12 +1,12 @@
 //! Decides which missed messages may wake an account that has muted their conversation or cleared its
-//! history.
+//! history, and which of the backend's messages may.
 
 use super::positions::{self, Positions, member};
 use crate::content::mentions::mentioned_by;
 use std::collections::btree_map::Entry as Slot;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use tim_catalogue::Report;
-use tim_core::conversation::{MemberState, Window, Windows};
+use tim_core::conversation::{Entry, Window, Windows};
 use tim_core::id::{AccountId, ConversationId, Mid, Seq};
 use tim_core::inbox::{HistoryRange, Mentioned, Visibility};
 use tim_core::push::{MessageRef, Notice};
@@ -49,7 +49,7 @@ impl Span {
         let is_sender = self
             .sender
             .as_ref()
-            .is_none_or(|sender| *sender == message.sender);
+            .is_none_or(|sender| *sender == message.header.sender);
         is_sender && self.after < message.seq && message.seq <= self.until
     }
 }
@@ -65,7 +65,8 @@ pub(super) struct Wake<'a> {
 struct Message {
     seq: Seq,
     mid: Mid,
-    sender: AccountId,
+    /// The entry without its content.
+    header: Entry,
     mentioned: Option<Mentioned>,
 }
 
@@ -106,7 +107,7 @@ impl Blocks {
 
 /// Returns for each wake the message that justifies it: one that is not cleared and, in a muted conversation,
 /// mentions the account and is not from an account that it has blocked. Messages are read only for an account
-/// that has muted or cleared, and once per conversation.
+/// that has muted or cleared, or if the backend has posted, and once per conversation.
 #[crate::boxed]
 pub(super) async fn reasons(
     runtime: &Runtime,
@@ -131,12 +132,14 @@ pub(super) async fn reasons(
         spans,
     } in wakes
     {
-        let may_silence =
-            |state: &&MemberState| state.muted.is_set || message.seq <= state.cleared.last_seq();
-        let Some(state) = states.get(&member(device, message)).filter(may_silence) else {
+        let state = states.get(&member(device, message)).copied().unwrap_or_default();
+        // A notice of the backend may stand for silent messages, and for those to other members.
+        let is_of_backend = |span: &Span| span.sender.as_ref().is_some_and(AccountId::is_reserved);
+        let may_silence = state.muted.is_set || message.seq <= state.cleared.last_seq();
+        if !may_silence && !spans.iter().any(is_of_backend) {
             reasons.push(Some(message));
             continue;
-        };
+        }
         let conversation = message.conversation;
         let messages = match read.entry((conversation, spans)) {
             Slot::Occupied(slot) => slot.into_mut(),
@@ -147,7 +150,9 @@ pub(super) async fn reasons(
             let account = &device.account;
             let seq = one.seq;
             let candidate = MessageRef { conversation, seq };
-            if one.sender == *account
+            let sender = &one.header.sender;
+            if sender == account
+                || !one.header.notifies(account)
                 || state.cleared.contains(one.mid)
                 || positions.has_passed(device, candidate)
             {
@@ -158,7 +163,7 @@ pub(super) async fn reasons(
                 .as_ref()
                 .is_some_and(|mentioned| mentioned.includes(account));
             if !state.muted.is_set
-                || (is_mention && !blocks.stops(runtime, conversation, &one.sender, account).await?)
+                || (is_mention && !blocks.stops(runtime, conversation, sender, account).await?)
             {
                 reason = Some(candidate);
                 break;
@@ -193,7 +198,7 @@ async fn messages_in(
                 seq: entry.seq,
                 mid: entry.mid(),
                 mentioned: mentioned_by(&entry),
-                sender: entry.sender,
+                header: entry.erased(),
             });
         }
         if !is_cut {

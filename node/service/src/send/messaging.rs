@@ -123,7 +123,7 @@ impl SendPath {
         let key_epoch = body.key_epoch();
         let permitted = match operation {
             RoomOperation::Revoke(mid) => self.access.check_room_revoke(from, &room, mid).await,
-            _ if mentions_everyone(body.0.extend.as_ref()) => {
+            _ if !from.account.is_reserved() && mentions_everyone(body.0.extend.as_ref()) => {
                 self.check_mention_rule(&room, &from.account).await
             }
             _ => Ok(()),

@@ -53,6 +53,10 @@ impl Subject {
     /// Returns `None` for a command that the hook does not see.
     pub(crate) fn of(principal: &Principal, tenant: Option<Tenant>, command: &Command) -> Option<Self> {
         let sets_details = !principal.is_administered && command.write_path() == Some(WritePath::RoomDetails);
+        // The hook is the backend's, which need not approve its own messages.
+        if principal.account.is_reserved() && matches!(command, Command::SendToRoom { .. }) {
+            return None;
+        }
         let (kind, notice) = match command {
             Command::SendDirect { operation, body, .. } => (kind(*operation, body)?, None),
             Command::SendToRoom { operation, body, .. } => (kind(Operation::Room(*operation), body)?, None),

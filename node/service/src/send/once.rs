@@ -2,7 +2,7 @@
 
 use super::SendPath;
 use super::submit::Prepared;
-use crate::chat::Chat;
+use crate::chat::{Chat, Visibility};
 use crate::command::{Body, Command};
 use crate::error::Error;
 use crate::principal::Principal;
@@ -43,7 +43,7 @@ impl Sent {
         !self.is_erased && !is_equal
     }
 
-    fn of(entry: &Entry, is_repeat: bool, is_readable: bool) -> Self {
+    pub(super) fn of(entry: &Entry, is_repeat: bool, is_readable: bool) -> Self {
         let message = tim::stored_message(entry, &entry.sender, false).filter(|_| is_readable);
         Self {
             is_repeat,
@@ -109,7 +109,11 @@ impl SendPath {
     /// Returns whether an edit has replaced the content of a message that the principal has sent.
     #[crate::boxed]
     pub async fn is_edited(&self, principal: &Principal, chat: &Chat, sent: &Sent) -> Result<bool, Error> {
-        let visibility = self.access.readable(&principal.account, chat).await?;
+        let visibility = if principal.account.is_reserved() {
+            Visibility::all()
+        } else {
+            self.access.readable(&principal.account, chat).await?
+        };
         let conversation = chat.conversation(&principal.account);
         let mids = [Mid(sent.message.mid.unwrap_or_default().cast_unsigned())];
         let databases = &self.runtime.databases;

@@ -144,6 +144,12 @@ pub(super) fn sent(entry: &Entry, (key, to): (&str, &str), shown_to: &AccountId)
     if message["content"]["extend"][BOT].is_string() {
         message["bot"] = Value::Bool(true);
     }
+    if entry.is_by_backend() {
+        message["backend"] = Value::Bool(true);
+        if !entry.is_for_all() {
+            message["visibleTo"] = entry.audience.iter().map(AccountId::as_str).collect();
+        }
+    }
     message
 }
 
@@ -151,7 +157,9 @@ fn message(detailed: &Detailed, entry: &Entry, recipient: (&str, &str), shown_to
     let mut message = sent(entry, recipient, shown_to);
     message["deviceClass"] = Value::from(detailed.termtyp.unwrap_or(entry.sender_class).0);
     let (recipients, is_truncated) = match &detailed.offline {
-        Some(offline) => offline_recipients(offline, &entry.sender),
+        Some(offline) => offline_recipients(offline, |account| {
+            *account != entry.sender && entry.notifies(account)
+        }),
         None => (Vec::new(), true),
     };
     json!({
@@ -171,8 +179,11 @@ fn unread(account: &AccountId, room: Option<&RoomId>, entry: &Entry) -> Value {
 }
 
 /// Returns the list, and whether it is incomplete.
-fn offline_recipients(offline: &Offline, sender: &AccountId) -> (Vec<Value>, bool) {
-    let mut others = offline.accounts.iter().filter(|absent| absent.account != *sender);
+fn offline_recipients(offline: &Offline, is_recipient: impl Fn(&AccountId) -> bool) -> (Vec<Value>, bool) {
+    let mut others = offline
+        .accounts
+        .iter()
+        .filter(|absent| is_recipient(&absent.account));
     let listed = others.by_ref().take(RECIPIENTS_MAX);
     let listed = listed.map(|absent| json!({"account": absent.account.as_str(), "muted": absent.is_muted}));
     (listed.collect(), offline.is_truncated || others.next().is_some())
@@ -250,7 +261,7 @@ mod tests {
             is_truncated: false,
         };
         for (sender, is_truncated) in [(0, false), (RECIPIENTS_MAX, false), (RECIPIENTS_MAX + 1, true)] {
-            let (listed, truncated) = offline_recipients(&offline, &account(sender));
+            let (listed, truncated) = offline_recipients(&offline, |one| *one != account(sender));
             assert_eq!((listed.len(), truncated), (RECIPIENTS_MAX, is_truncated));
         }
     }

@@ -138,6 +138,13 @@ pub mod message {
     /// Key of `extend`, set by the server: with the value `1`, the sender is a bot. A bot's profile has the
     /// same entry.
     pub const BOT: &str = "tim.bot";
+    /// Key of `extend`, set by the server in a message of the backend: the account to display as its author.
+    pub const DISPLAYED_AUTHOR: &str = "tim.from";
+    /// Key of `extend`, set by the server in a message of the backend: with the value `1`, it is never
+    /// unread.
+    pub const SILENT: &str = "tim.silent";
+    /// Key of `extend`, set by the server in a message of the backend: the only member who can read it.
+    pub const VISIBLE_TO: &str = "tim.visible_to";
     /// Key of `extend`, set by the server in history: the other `mid`s under which this encrypted message was
     /// edited or reacted to, separated by commas. A message that was sent to two hosts has two.
     pub const TWIN_MIDS: &str = "tim.twin_mids";

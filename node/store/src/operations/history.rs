@@ -20,7 +20,7 @@ use tim_core::placement;
 use crate::sql::entity::CONVERSATION;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES, Piece, Reading};
+use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES, Page, Piece, Reading};
 use crate::sql::schema::REPLICATED;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -189,8 +189,11 @@ async fn page_in(
             until,
         };
         let allowance = query.remaining(&entries, bytes, least);
-        let page = transaction.page(&query.conversation, piece, allowance).await?;
-        if let Some(last) = page.entries.last()
+        let mut page = transaction.page(&query.conversation, piece, allowance).await?;
+        let withheld_until = withhold(&mut page, visibility);
+        if let Some(last) = withheld_until {
+            walk.resume_before(last);
+        } else if let Some(last) = page.entries.last()
             && page.entries.iter().any(|entry| !entry.kind.is_message())
         {
             // Placeholders have used up part of the allowance, and clients take a short page for the last
@@ -212,6 +215,20 @@ async fn page_in(
     }
     let is_cut = entries.len() == limit;
     Ok((entries, is_cut))
+}
+
+/// Removes the messages for other members from a page. If it had any, returns the position of its last entry,
+/// from which the caller must read on: they must neither shorten the result nor reveal their size.
+fn withhold(page: &mut Page, visibility: &Visibility) -> Option<Seq> {
+    let last = page.entries.last()?.seq;
+    let count = page.entries.len();
+    page.entries.retain(|entry| !visibility.withholds(entry));
+    if page.entries.len() == count {
+        return None;
+    }
+    page.bytes = page.entries.iter().map(|entry| entry.body.len()).sum();
+    page.is_full = false;
+    Some(last)
 }
 
 /// Returns a conversation's newest entry and, if it is replicated, its replica.

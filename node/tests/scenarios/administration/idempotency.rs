@@ -67,6 +67,7 @@ fn different(operation: &str, body: &Value) -> Vec<Value> {
         "sendSystemMessage" => json!({"text": "other", "accounts": ["name:dave"]}),
         "createLink" | "issueBotCredential" => json!({"seconds": 900}),
         "sendMessage" => json!({"text": "other", "extend": {"a": "b"}, "peer": "name:dave"}),
+        "postBackendMessage" => json!({"text": "other", "silent": true, "visibleTo": ["name:alice"]}),
         "copyAttachment" => json!({"number": 1_000}),
         "streamMessage" => return vec![json!("other")],
         // It has neither a body nor parameters.
@@ -132,6 +133,7 @@ fn example(operation: &str, room: &str, with_file: &Value) -> (String, Value) {
         "makeLoginToken" => (of_alice("tokens"), json!("")),
         "issueBotCredential" => (of_alice("bot-credentials"), json!({"device": "script"})),
         "sendMessage" => (of_alice("messages"), json!({"room": room, "text": "posted"})),
+        "postBackendMessage" => (format!("/rooms/{room}/messages"), json!({"text": "card"})),
         "streamMessage" => (
             of_alice(&format!("streamed-messages?room={room}")),
             json!("streamed"),

@@ -70,6 +70,7 @@ impl Decider<'_> {
     /// founder.
     fn replace_missing_founder(&self, registers: &Registers, submission: &Submission, allowed: &mut Allowed) {
         if submission.operation == Operation::Room(RoomOperation::Message)
+            && !submission.sender.is_reserved()
             && let Some(room) = self
                 .state
                 .room

@@ -48,6 +48,15 @@ impl Decider<'_> {
         let author = &message.sender;
         let seq = message.seq;
         let require = |holds: bool, refusal| holds.then_some(()).ok_or(refusal);
+        // Every member receives edits and reactions, so a message for one of them can only be deleted.
+        if !message.audience.is_empty() && !is_deletion {
+            let knows_it = is_own || message.audience.contains(sender);
+            return Err(if knows_it {
+                Refusal::NotAllowed
+            } else {
+                Refusal::NoSuchMessage
+            });
+        }
         match operation {
             Operation::React(_) | Operation::Room(RoomOperation::React(_)) => {
                 require(self.is_visible(sender, seq), Refusal::NoSuchMessage)?;
@@ -64,7 +73,8 @@ impl Decider<'_> {
             }
             Operation::Room(RoomOperation::Revoke(_)) => {
                 let room = self.state.room.as_ref();
-                let outranks = room.is_some_and(|room| room.rank(sender) > room.rank(author));
+                let outranks =
+                    !author.is_reserved() && room.is_some_and(|room| room.rank(sender) > room.rank(author));
                 require(
                     is_own || outranks || self.is_visible(sender, seq),
                     Refusal::NoSuchMessage,
@@ -165,6 +175,10 @@ impl Decider<'_> {
     /// Returns whether an entry is certainly older than the account's participation in the conversation. If
     /// such an entry names the account's ID, it belongs to a deleted account that had the same ID.
     pub(super) fn predates(&self, account: &AccountId, seq: Seq) -> bool {
+        // The backend takes part in no conversation, and its ID has had no other owner.
+        if account.is_reserved() {
+            return false;
+        }
         let windows = self.members.get(account).map(|row| &row.windows);
         match (&self.state.room, &self.state.replica) {
             (None, _) => windows.is_some_and(|windows| seq <= windows.floor()),

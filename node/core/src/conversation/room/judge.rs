@@ -1,5 +1,6 @@
 //! The permissions and effects of room operations (`docs/protocols/wire.md#rooms`).
 
+mod backend;
 mod declared;
 mod membership;
 
@@ -72,6 +73,8 @@ pub(crate) fn judge(
         by_administrator: submission.sender == AccountId::system() || submission.key.is_by_administrator(),
     };
     match operation {
+        RoomOperation::Message if of.sender.is_reserved() => of.post_as_backend(),
+        RoomOperation::Edit(_) if of.sender.is_reserved() => of.edit_as_backend(),
         RoomOperation::Message => of.speak(EntryKind::RoomMessage),
         RoomOperation::Application => of.speak(EntryKind::RoomApplication),
         RoomOperation::Edit(_) => of.speak(EntryKind::RoomEdit),

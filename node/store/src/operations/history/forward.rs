@@ -4,9 +4,9 @@ use tim_core::conversation::{Entry, Replica, Window};
 use tim_core::id::{Mid, Seq};
 use tim_core::inbox::Visibility;
 
-use super::HistoryQuery;
 use super::events::{event_filter, filtered_event_page};
 use super::walk::MOST_PLACES;
+use super::{HistoryQuery, withhold};
 use crate::sql::error::StoreError;
 use crate::sql::log::{Allowance, Page, Piece, Reading};
 use crate::sql::transaction::Transaction;
@@ -76,8 +76,10 @@ pub(super) async fn page_after(
                 until: end.min(Seq(position.0 + MOST_PLACES)),
             };
             let allowance = found.remaining();
-            let page = transaction.page(conversation, piece, allowance).await?;
-            position = found.add(page).map_or(piece.until, |last| last.seq);
+            let mut page = transaction.page(conversation, piece, allowance).await?;
+            let withheld_until = withhold(&mut page, visibility);
+            let last = found.add(page).map(|last| last.seq);
+            position = withheld_until.or(last).unwrap_or(piece.until);
             // Only a page that begins without any message pays for this query.
             if found.entries.is_empty() && position < end && !has_skipped_expired {
                 position = position.max(message::trimmed_up_to_in(transaction, conversation).await?);

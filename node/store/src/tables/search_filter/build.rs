@@ -174,7 +174,8 @@ async fn hold_back_retention(
     Ok(trimmed.is_none_or(|row| row.up_to < signed(first.0)))
 }
 
-/// Returns the words of the segment that begins at `first`, unless it exceeds a limit.
+/// Returns the words of the segment that begins at `first`, unless it exceeds a limit or has a message for
+/// one member.
 #[tim_macros::boxed]
 async fn read_filter(
     transaction: &Transaction,
@@ -200,6 +201,10 @@ async fn read_filter(
     for sized in entries {
         if let Some(stored) = log::whole(transaction, key, sized).await? {
             let (entry, _) = transaction.database.hashed_entry(&key.1, stored)?;
+            // All members share a filter, and the progress of a search would show which words it has.
+            if entry.kind.is_message() && !entry.is_for_all() {
+                return Ok(None);
+            }
             texts.push(folded(&entry));
         }
     }

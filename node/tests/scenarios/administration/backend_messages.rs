@@ -1,0 +1,252 @@
+//! The backend posts to rooms, for all members or for one.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+use crate::support::administered::Administered;
+use crate::support::person::{ROOM_HISTORY, texts};
+use crate::support::{TestCluster, http, sqlite};
+use serde_json::{Value, json};
+use tim_wire::extension::message::DISPLAYED_AUTHOR;
+
+const SECRET: &str = "confidential";
+
+/// A room with a founder and two members.
+struct Order {
+    it: Administered,
+    room: String,
+    support: String,
+    buyer: String,
+    seller: String,
+}
+
+impl Order {
+    #[tim_macros::boxed]
+    async fn start(cluster: TestCluster, more: &str) -> Self {
+        let it = Administered::start_on(cluster, more).await;
+        let support = it.register("support").await;
+        let buyer = it.register("buyer").await;
+        let seller = it.register("seller").await;
+        let made = json!({"founder": support, "topic": "Order", "private": false});
+        let room = it.must("POST", "/rooms", made).await["room"]
+            .as_str()
+            .unwrap()
+            .to_owned();
+        for member in [&buyer, &seller] {
+            it.must("PUT", &format!("/accounts/{member}/rooms/{room}"), Value::Null)
+                .await;
+        }
+        Self {
+            it,
+            room,
+            support,
+            buyer,
+            seller,
+        }
+    }
+
+    #[tim_macros::boxed]
+    async fn try_post(&self, body: Value) -> (u16, Value) {
+        self.it
+            .api("POST", &format!("/rooms/{}/messages", self.room), body)
+            .await
+    }
+
+    #[tim_macros::boxed]
+    async fn post(&self, body: Value) -> Value {
+        let (status, mut sent) = self.try_post(body).await;
+        assert_eq!(status, 201, "{sent}");
+        sent["message"].take()
+    }
+
+    #[tim_macros::boxed]
+    async fn unread(&self, account: &str) -> Value {
+        let path = format!("/accounts/{account}/unread");
+        self.it.must("GET", &path, Value::Null).await["messages"].take()
+    }
+
+    /// Returns the status of a call for a member, below its path for the room.
+    #[tim_macros::boxed]
+    async fn status(&self, account: &str, method: &str, rest: &str, body: Value) -> u16 {
+        let path = format!("/accounts/{account}/rooms/{}/{rest}", self.room);
+        self.it.api(method, &path, body).await.0
+    }
+
+    /// Returns the response of a call that must succeed, as text.
+    #[tim_macros::boxed]
+    async fn text(&self, method: &str, path: &str, body: &str) -> String {
+        let bearer = format!("Bearer {}", self.it.admin);
+        let port = self.it.cluster.nodes[0].admin_port;
+        let path = format!("/api/v1{path}");
+        let headers = [("Authorization", bearer.as_str())];
+        let response = http::request_with(port, (method, &path), &headers, body.as_bytes()).await;
+        let (status, bytes) = response.unwrap();
+        assert_eq!(status, 200, "{path}");
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// Checks that each stored view has the secret for the buyer alone, and names its room.
+    #[tim_macros::boxed]
+    async fn check_views(&self) {
+        let room = &self.room;
+        let history = format!("rooms/{room}/history");
+        let forward = format!("{history}?after=0");
+        let search = json!({"text": SECRET}).to_string();
+        for account in [&self.buyer, &self.seller, &self.support] {
+            for (method, rest, body, must_name_room) in [
+                ("GET", history.as_str(), "", false),
+                ("GET", forward.as_str(), "", false),
+                ("POST", "search", search.as_str(), true),
+                ("POST", "conversations", "{}", true),
+                ("GET", "export", "", true),
+            ] {
+                let view = self
+                    .text(method, &format!("/accounts/{account}/{rest}"), body)
+                    .await;
+                let is_buyer = *account == self.buyer;
+                assert_eq!(view.contains(SECRET), is_buyer, "{rest}: {view}");
+                assert!(
+                    !is_buyer || !must_name_room || view.contains(room.as_str()),
+                    "{rest}: {view}"
+                );
+            }
+        }
+        // The withheld message does not use up a page.
+        let page = format!("/accounts/{}/{history}?limit=1", self.seller);
+        assert!(self.text("GET", &page, "").await.contains("public"));
+    }
+}
+
+#[tim_macros::scenario]
+async fn backend_passes_the_limits_of_members_and_owns_its_messages() {
+    let order = Order::start(TestCluster::prepare(1, &["d0"]), "").await;
+    let Order {
+        it,
+        room,
+        support,
+        buyer,
+        ..
+    } = &order;
+    let question =
+        json!({"id": 1, "room": room, "text": "Where is it?", "extend": {DISPLAYED_AUTHOR: support}});
+    let asked = it
+        .must("POST", &format!("/accounts/{buyer}/messages"), question)
+        .await;
+    assert!(asked["message"]["backend"].is_null(), "{asked}");
+    assert!(asked["message"]["extend"][DISPLAYED_AUTHOR].is_null(), "{asked}");
+    let limits = json!({"closed": true, "announcement": true});
+    it.must("PATCH", &format!("/rooms/{room}/settings"), limits).await;
+
+    let card = order
+        .post(json!({"id": 1, "from": support, "text": "Shipped", "silent": true}))
+        .await;
+    assert_eq!((&card["backend"], &card["from"]), (&json!(true), &json!(support)));
+    assert_eq!(order.unread(support).await, 1);
+    assert_eq!(order.unread(buyer).await, 0);
+    order.post(json!({"id": 2, "text": "Refund issued"})).await;
+    assert_eq!(order.unread(buyer).await, 1);
+
+    let message = format!("history/{}", card["number"]);
+    let edit = json!({"text": "Returned"});
+    assert!(order.status(support, "PUT", &message, edit.clone()).await >= 400);
+    assert!(order.status(support, "DELETE", &message, Value::Null).await >= 400);
+    let path = format!("/rooms/{room}/{message}");
+    it.must("PUT", &path, edit).await;
+    let history = format!("/rooms/{room}/history");
+    assert!(order.text("GET", &history, "").await.contains("Returned"));
+    it.must("DELETE", &path, Value::Null).await;
+    assert!(!order.text("GET", &history, "").await.contains("Returned"));
+}
+
+#[tim_macros::scenario]
+async fn message_for_one_member_reaches_no_other() {
+    let mut cluster = TestCluster::prepare(1, &["d0"]);
+    cluster.storage = "pack_after_days = 30\n";
+    let mut order = Order::start(cluster, "").await;
+    order.post(json!({"id": 1, "text": "public"})).await;
+    let mut online = order.it.cluster.login(0, "support").await;
+    online.offline().await;
+    let warning = order
+        .post(json!({"id": 2, "text": SECRET, "visibleTo": [order.buyer]}))
+        .await;
+    assert_eq!(warning["visibleTo"], json!([order.buyer]));
+    order.check_views().await;
+    assert_eq!(order.unread(&order.buyer).await, 2);
+    assert_eq!(order.unread(&order.seller).await, 1);
+
+    let number = &warning["number"];
+    let room = order.room.clone();
+    let reaction = format!("history/{number}/reaction");
+    assert_eq!(
+        order
+            .status(&order.seller, "PUT", &reaction, json!({"text": "+"}))
+            .await,
+        404
+    );
+    assert!(
+        order
+            .status(&order.buyer, "PUT", &reaction, json!({"text": "+"}))
+            .await
+            >= 400
+    );
+    for (path, body) in [
+        (format!("/rooms/{room}/pins/{number}"), Value::Null),
+        (format!("/rooms/{room}/history/{number}"), json!({"text": SECRET})),
+    ] {
+        assert!(
+            (400..500).contains(&order.it.api("PUT", &path, body).await.0),
+            "{path}"
+        );
+    }
+    for body in [
+        json!({"id": 3, "text": SECRET, "visibleTo": []}),
+        json!({"id": 3, "text": SECRET, "visibleTo": [order.buyer], "mentions": ["*"]}),
+        json!({"id": 3, "text": SECRET, "visibleTo": [order.buyer], "extend": {"tim.attachment": "1"}}),
+    ] {
+        assert_eq!(order.try_post(body).await.0, 400);
+    }
+
+    // Messages arrive in order, so the session has passed the secret when it gets this one.
+    let last = order.post(json!({"id": 4, "text": "last"})).await;
+    let is_either = |text: Option<&str>| matches!(text, Some(SECRET | "last"));
+    let received = online
+        .skip_to(|message| is_either(message.data_string.as_deref()))
+        .await;
+    assert_eq!(received.data_string.as_deref(), Some("last"));
+    online.close().await;
+
+    let cluster = &mut order.it.cluster;
+    cluster.terminate(0).await;
+    let age = format!(
+        "UPDATE tim_message SET timestamp_ns = timestamp_ns - 60 * 86400000000000 WHERE seq < {}",
+        last["number"]
+    );
+    sqlite::query(&cluster.directory.path().join("data/d0.db"), &age);
+    cluster.run(0).await;
+    cluster
+        .until_status(0, "the secret is packed", |status| {
+            status["databases"][0]["history"]["packed"].as_u64() >= number.as_u64()
+        })
+        .await;
+    for (name, expected) in [
+        ("buyer", vec!["public", SECRET, "last"]),
+        ("seller", vec!["public", "last"]),
+    ] {
+        let mut late = cluster.login(0, name).await;
+        let mut backlog = late.offline().await;
+        backlog.retain(|message| message.data_string.is_some());
+        assert_eq!(texts(backlog), expected, "{name}");
+        let mut history = texts(late.newest(ROOM_HISTORY, &room, 50).await);
+        history.reverse();
+        assert_eq!(history, expected, "{name}");
+    }
+}
+
+#[tim_macros::scenario]
+async fn backend_cannot_post_while_older_nodes_may_run() {
+    let hold = "[upgrade]\nhold_feature_level = 7\n";
+    let order = Order::start(TestCluster::prepare(1, &["d0"]), hold).await;
+    let (_, refusal) = order
+        .try_post(json!({"id": 1, "text": SECRET, "visibleTo": [order.buyer]}))
+        .await;
+    assert!(refusal.to_string().contains("feature level 8"), "{refusal}");
+}
