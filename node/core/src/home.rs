@@ -10,6 +10,7 @@
 mod batch;
 mod held_back;
 mod hosted;
+mod last_sent;
 mod machine;
 mod members;
 #[cfg(test)]

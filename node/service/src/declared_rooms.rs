@@ -1,11 +1,11 @@
 //! Rooms that a backend declares under its own names.
 //!
 //! The room's ID derives from its name, and a declaration submits only what differs from the stored room. So
-//! it can be repeated after any failure, and equal declarations can run concurrently.
+//! it can be repeated after any failure, and [`Redeclaration`] orders concurrent ones.
 
 use crate::account_index::Selection;
 use crate::error::Error;
-use crate::mirror::{self, Difference};
+use crate::mirror::{self, Applied, Difference};
 use crate::names::{self, Change};
 use crate::service::Service;
 use crate::tenants::limits::require_listed;
@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tim_catalogue::administration::{AGAINST_THE_RULES, NO_SUCH_ACCOUNT};
 use tim_core::conversation::{
-    Declaration, MAX_PROFILE_BYTES, Room, RoomBody as _, RoomChange, RoomCreation, RoomOperation,
-    RoomProfile, Standing,
+    Declaration, MAX_MANAGERS, MAX_PROFILE_BYTES, Redeclaration, Refusal, Room, RoomBody as _, RoomChange,
+    RoomCreation, RoomOperation, RoomProfile, Standing,
 };
-use tim_core::id::{AccountId, RoomId};
+use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::tenant::Tenant;
 use tim_store::{AccountPosition, AccountRow};
 use tim_wire::ErrorCode;
@@ -25,17 +25,54 @@ use tim_wire::ErrorCode;
 /// The rooms that one step of a tenant's erasure deletes.
 const ERASURE_STEP_ROOMS: usize = 100;
 
+/// What a declaration asks for. `None` leaves a list as it is.
+#[derive(Debug, Default)]
+pub struct WantedRoom {
+    /// [`Service::declare_room`] adds the claims.
+    pub fields: Redeclaration,
+    pub members: Option<Vec<AccountId>>,
+    pub moderators: Option<Vec<AccountId>>,
+}
+
+impl WantedRoom {
+    /// Returns whether it needs [`Redeclaration::LEVEL`].
+    fn has_newer_fields(&self) -> bool {
+        let details = Redeclaration {
+            profile: self.fields.profile.clone(),
+            ..Redeclaration::default()
+        };
+        self.moderators.is_some() || self.fields != details
+    }
+}
+
 /// The result of [`Service::declare_room`].
 #[derive(Debug)]
 pub struct DeclaredRoom {
     pub id: RoomId,
     pub change: Change,
-    /// The members that this call has added and removed.
-    pub members: Difference,
+    /// The members that this call has added and removed, and why it has left others out.
+    pub members: Applied,
 }
 
 fn conflict(detail: &str) -> Error {
     Error::refused(ErrorCode::PermissionDenied, &AGAINST_THE_RULES, detail)
+}
+
+fn needs_level(what: &str) -> Error {
+    conflict(&format!(
+        "{what} needs feature level 8: finish the upgrade, and remove upgrade.hold_feature_level"
+    ))
+}
+
+/// Returns whether a step has changed the room. Being superseded is a result, and no error.
+fn unless_superseded(step: Result<bool, Error>, applied: &mut Applied) -> Result<bool, Error> {
+    match step {
+        Err(Error::Rule(Refusal::Superseded)) => {
+            applied.is_superseded = true;
+            Ok(false)
+        }
+        other => other,
+    }
 }
 
 fn check_size(profile: &RoomProfile) -> Result<(), Error> {
@@ -47,39 +84,64 @@ fn check_size(profile: &RoomProfile) -> Result<(), Error> {
 }
 
 impl Service {
-    /// Creates a private room or updates it. Fields that `profile` lacks stay as they are, and so do the
-    /// members without `members`. An error identifies a member by its entry in `member_names`.
+    /// Creates a private room or updates it. An error identifies an account by its entry in `member_names`.
     #[crate::boxed]
     pub async fn declare_room(
         &self,
         declaration: &Declaration,
-        profile: RoomProfile,
-        mut members: Option<Vec<AccountId>>,
+        mut wanted: WantedRoom,
         member_names: &BTreeMap<AccountId, String>,
     ) -> Result<DeclaredRoom, Error> {
         self.accounts.users.refuse_room_changes()?;
         let tenant = &declaration.tenant;
         require_listed(&self.runtime.config, tenant.as_str())?;
         let id = names::room_id(&self.runtime, &declaration.name, tenant.as_str())?;
-        if let Some(members) = &mut members {
-            members.sort_unstable();
-            members.dedup();
+        for accounts in [&mut wanted.members, &mut wanted.moderators]
+            .into_iter()
+            .flatten()
+        {
+            accounts.sort_unstable();
+            accounts.dedup();
+        }
+        let is_ordered = self.orders_declarations();
+        if is_ordered {
+            wanted.fields.members_claim = wanted.members.as_deref().map(Redeclaration::claim);
+            wanted.fields.moderators_claim = wanted.moderators.as_deref().map(Redeclaration::claim);
+        } else if wanted.has_newer_fields() {
+            return Err(needs_level("declaring more than a room's members and details"));
+        }
+        if let Some(members) = &wanted.members {
             self.check_members(tenant, members, member_names).await?;
         }
+        self.check_moderators(&id, &wanted).await?;
 
-        let (room, is_new) = self.ensure_declared(&id, declaration, &profile).await?;
-        let is_modified = self.modify_declared(&room, profile).await?;
-        let mut changed = Difference::default();
-        if let Some(wanted) = members {
+        let (room, is_new) = self.ensure_declared(&id, declaration, &wanted.fields).await?;
+        let modified = if is_ordered {
+            self.redeclare(&room, wanted.fields.clone()).await
+        } else {
+            self.modify_declared(&room, wanted.fields.profile.clone()).await
+        };
+        let mut applied = Applied::default();
+        let mut is_changed = unless_superseded(modified, &mut applied)?;
+        if let Some(members) = wanted.members.as_ref().filter(|_| !applied.is_superseded) {
+            // The claim is stored, so no different declaration changes the members after this read.
             let databases = &self.runtime.databases;
             let present = databases.stored_room_accounts(&id, &[Standing::MEMBER]).await?;
-            changed =
-                mirror::change_members(&self.runtime, &id, Difference::between(&present, &wanted)).await?;
+            let difference = Difference::between(&present, members);
+            let claim = wanted.fields.members_claim;
+            applied = mirror::change_claimed_members(&self.runtime, &id, difference, claim).await?;
+            is_changed |= applied.changed != Difference::default();
+        }
+        if let Some(mut moderators) = wanted.moderators.filter(|_| !applied.is_superseded) {
+            moderators.retain(|moderator| !applied.banned.contains(moderator));
+            let claim = wanted.fields.moderators_claim;
+            let appointed = self.set_moderators(&id, moderators, claim).await;
+            is_changed |= unless_superseded(appointed, &mut applied)?;
         }
 
         let change = if is_new {
             Change::Created
-        } else if is_modified || changed != Difference::default() {
+        } else if is_changed {
             Change::Updated
         } else {
             Change::Unchanged
@@ -87,8 +149,73 @@ impl Service {
         Ok(DeclaredRoom {
             id,
             change,
-            members: changed,
+            members: applied,
         })
+    }
+
+    fn orders_declarations(&self) -> bool {
+        self.runtime.databases.store().features().level() >= Redeclaration::LEVEL
+    }
+
+    /// Stores a declaration's fields and claims. Returns whether more than the claims differed.
+    #[crate::boxed]
+    async fn redeclare(&self, room: &Room, mut fields: Redeclaration) -> Result<bool, Error> {
+        check_size(&fields.changed_profile(&room.profile))?;
+        let after = fields.apply(room)?;
+        if after == *room {
+            return Ok(false);
+        }
+        let is_changed = after.without_claims() != room.without_claims();
+        fields.is_quiet = after.looks_like(room);
+        match mirror::declare(&self.runtime, &room.id, fields.to_body(), None).await {
+            // Another request has changed the room since it was read.
+            Err(Error::Rule(Refusal::NotAllowed)) if fields.is_quiet => {
+                fields.is_quiet = false;
+                mirror::declare(&self.runtime, &room.id, fields.to_body(), None).await
+            }
+            result => Ok(result? && is_changed),
+        }
+    }
+
+    /// Returns whether the moderators differed.
+    #[crate::boxed]
+    async fn set_moderators(
+        &self,
+        id: &RoomId,
+        moderators: Vec<AccountId>,
+        claim: Option<ContentHash>,
+    ) -> Result<bool, Error> {
+        let room = self.runtime.databases.room(id).await?;
+        if room.is_some_and(|room| room.managers == moderators) {
+            return Ok(false);
+        }
+        let change = RoomChange {
+            managers: Some(moderators),
+            ..RoomChange::default()
+        };
+        mirror::declare(&self.runtime, id, change.to_body(), claim).await
+    }
+
+    /// Fails unless the moderators are among the declared members, or without those among the present ones.
+    #[crate::boxed]
+    async fn check_moderators(&self, id: &RoomId, wanted: &WantedRoom) -> Result<(), Error> {
+        let moderators = wanted.moderators.as_deref().unwrap_or_default();
+        let count = moderators.len();
+        if count > MAX_MANAGERS {
+            let detail = format!("moderators: {count} accounts; valid: at most {MAX_MANAGERS}");
+            return Err(Error::Invalid(detail));
+        }
+        for moderator in moderators {
+            let is_member = match &wanted.members {
+                Some(members) => members.binary_search(moderator).is_ok(),
+                None => self.runtime.databases.is_member(id, moderator).await?,
+            };
+            if !is_member {
+                let detail = "moderators: one of them is not a member; list each in members too";
+                return Err(Error::Invalid(detail.to_owned()));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the room of a name in an account's domain, if the account is a member. Others do not learn
@@ -107,7 +234,7 @@ impl Service {
         &self,
         id: &RoomId,
         declaration: &Declaration,
-        profile: &RoomProfile,
+        fields: &Redeclaration,
     ) -> Result<(Arc<Room>, bool), Error> {
         let databases = &self.runtime.databases;
         let mut found = databases.rooms(std::slice::from_ref(id)).await?.pop().flatten();
@@ -116,10 +243,10 @@ impl Service {
             let creation = RoomCreation {
                 id: id.clone(),
                 private: true,
-                profile: RoomProfile {
+                profile: fields.changed_profile(&RoomProfile {
                     extra: Some(declaration.to_extra()),
-                    ..profile.clone()
-                },
+                    ..RoomProfile::default()
+                }),
             };
             check_size(&creation.profile)?;
             is_new =
@@ -258,7 +385,10 @@ impl Service {
                     .await?;
             }
             (RoomOperation::Kick, Some(account)) => difference.dismiss.push(account),
-            (RoomOperation::Ban, Some(account)) if !room.private => {
+            (RoomOperation::Ban, Some(account)) => {
+                if room.private && !self.orders_declarations() {
+                    return Err(needs_level("a ban in a declared room"));
+                }
                 self.accounts.require(&account).await?;
                 return mirror::ban(&self.runtime, &room.id, account).await;
             }
@@ -266,7 +396,7 @@ impl Service {
             (RoomOperation::Cancel, _) => return Err(conflict("the room has members: set removeMembers")),
             _ => {
                 return Err(conflict(
-                    "a declared room has no bans or join requests: add or remove the member instead",
+                    "a declared room has no join requests: add or remove the member instead",
                 ));
             }
         }

@@ -154,6 +154,11 @@ impl Error {
         match (operation, refusal) {
             (Operation::Room(operation), Refusal::NoSuchRoom) => Self::NoSuchRoom(Some(operation)),
             (_, Refusal::DiskFull) => Self::Database(&storage::DISK_FULL),
+            (_, Refusal::SlowMode { .. }) => Self::refused(
+                ErrorCode::PermissionDenied,
+                &protocol::SLOW_MODE,
+                refusal.to_string(),
+            ),
             _ => Self::Rule(refusal),
         }
     }

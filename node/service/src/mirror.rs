@@ -5,8 +5,8 @@
 
 use crate::error::Error;
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::future::try_join;
-use futures::{StreamExt, TryStreamExt};
 use tim_core::conversation::{Operation, Refusal, RoomOperation, Submission};
 use tim_core::id::{AccountId, ContentHash, DeviceClass, RoomId};
 use tim_core::placement;
@@ -42,33 +42,78 @@ impl Difference {
     }
 }
 
-/// Returns the part of the difference that no other caller has applied first. Removals come first, so that
-/// they make space in a full room.
-#[crate::boxed]
+/// The effect of changes to a room's members.
+#[derive(Debug, Default)]
+pub struct Applied {
+    /// The changes that no other caller has made first.
+    pub changed: Difference,
+    /// The accounts that a declaration has not added, because they are banned.
+    pub banned: Vec<AccountId>,
+    /// Whether another declaration has stopped the changes.
+    pub is_superseded: bool,
+}
+
+/// The home's answers to one operation on many accounts.
+struct Answers {
+    changed: Vec<AccountId>,
+    banned: Vec<AccountId>,
+    is_superseded: bool,
+}
+
+impl Applied {
+    fn add_admissions(&mut self, answers: Answers) {
+        self.changed.admit.extend(answers.changed);
+        self.banned.extend(answers.banned);
+        self.is_superseded |= answers.is_superseded;
+    }
+}
+
+/// Returns the part of the difference that no other caller has applied first.
 pub(crate) async fn change_members(
     runtime: &Runtime,
     room: &RoomId,
     difference: Difference,
 ) -> Result<Difference, Error> {
-    let dismiss = each(runtime, room, RoomOperation::Dismiss, difference.dismiss).await?;
-    let mut admit = Vec::new();
+    Ok(change_claimed_members(runtime, room, difference, None)
+        .await?
+        .changed)
+}
+
+/// Applies a difference for as long as the room has `claim`, if one is given. Removals come first, so that
+/// they make space in a full room.
+#[crate::boxed]
+pub(crate) async fn change_claimed_members(
+    runtime: &Runtime,
+    room: &RoomId,
+    difference: Difference,
+    claim: Option<ContentHash>,
+) -> Result<Applied, Error> {
+    let dismissed = each(runtime, room, (RoomOperation::Dismiss, claim), difference.dismiss).await?;
+    let mut applied = Applied::default();
+    applied.changed.dismiss = dismissed.changed;
+    applied.is_superseded = dismissed.is_superseded;
     // The lists of each batch are written while the one before it is admitted.
     let mut ready = Vec::new();
     for accounts in difference.admit.chunks(AT_ONCE) {
-        let admission = each(runtime, room, RoomOperation::Admit, ready);
+        if applied.is_superseded {
+            return Ok(applied);
+        }
+        let admission = each(runtime, room, (RoomOperation::Admit, claim), ready);
         let (admitted, next) = try_join(admission, listed(runtime, room, accounts)).await?;
-        admit.extend(admitted);
+        applied.add_admissions(admitted);
         ready = next;
     }
-    admit.extend(each(runtime, room, RoomOperation::Admit, ready).await?);
-    Ok(Difference { admit, dismiss })
+    applied.add_admissions(each(runtime, room, (RoomOperation::Admit, claim), ready).await?);
+    Ok(applied)
 }
 
-/// Bans an account from an open room without a founder.
+/// Bans an account from a room without a founder.
 #[crate::boxed]
 pub(crate) async fn ban(runtime: &Runtime, room: &RoomId, account: AccountId) -> Result<(), Error> {
     let accounts = listed(runtime, room, &[account]).await?;
-    each(runtime, room, RoomOperation::Ban, accounts).await.map(drop)
+    each(runtime, room, (RoomOperation::Ban, None), accounts)
+        .await
+        .map(drop)
 }
 
 /// Creates, modifies or cancels a mirror. Returns `false` if it had been created before.
@@ -80,6 +125,29 @@ pub(crate) async fn change_room(
 ) -> Result<bool, Error> {
     let sealed = (body, ContentHash::default());
     submit(runtime, of_system(room, operation, AccountId::system(), sealed)).await
+}
+
+/// Submits a step of a declaration that changes the room's row. Returns whether it has changed anything.
+pub(crate) async fn declare(
+    runtime: &Runtime,
+    room: &RoomId,
+    body: Bytes,
+    claim: Option<ContentHash>,
+) -> Result<bool, Error> {
+    let sealed = (body, ContentHash::default());
+    let mut submission = of_system(room, RoomOperation::Modify, AccountId::system(), sealed);
+    // Other data centres lock the settings by this mark.
+    submission.key = submission.key.by_administrator();
+    submit(runtime, claimed(submission, claim)).await
+}
+
+/// See [`Submission::claim`].
+fn claimed(mut submission: Submission, claim: Option<ContentHash>) -> Submission {
+    if let Some(claim) = claim {
+        submission.vouched = true;
+        submission.content_hash = claim;
+    }
+    submission
 }
 
 /// Adds the room to the accounts' conversation lists, which are supersets and so are written first. Returns
@@ -97,24 +165,36 @@ async fn listed(runtime: &Runtime, room: &RoomId, accounts: &[AccountId]) -> Res
     Ok(listed.map(|(account, _)| account.clone()).collect())
 }
 
-/// Returns the accounts for which the operation has changed something, sorted.
+/// Submits an operation for each account. The lists of the result are sorted.
 async fn each(
     runtime: &Runtime,
     room: &RoomId,
-    operation: RoomOperation,
+    (operation, claim): (RoomOperation, Option<ContentHash>),
     accounts: Vec<AccountId>,
-) -> Result<Vec<AccountId>, Error> {
+) -> Result<Answers, Error> {
     let changes = accounts.into_iter().map(|account| async move {
-        let is_changed = submit(runtime, membership(room, operation, account.clone())).await?;
-        Ok::<_, Error>(is_changed.then_some(account))
+        let submission = claimed(membership(room, operation, account.clone()), claim);
+        (account, submit(runtime, submission).await)
     });
-    let changed: Vec<Option<AccountId>> = futures::stream::iter(changes)
-        .buffer_unordered(AT_ONCE)
-        .try_collect()
-        .await?;
-    let mut changed: Vec<AccountId> = changed.into_iter().flatten().collect();
-    changed.sort_unstable();
-    Ok(changed)
+    let mut results = futures::stream::iter(changes).buffer_unordered(AT_ONCE);
+    let mut answers = Answers {
+        changed: Vec::new(),
+        banned: Vec::new(),
+        is_superseded: false,
+    };
+    // A superseded declaration still waits for all answers, so that it reports every change that it has made.
+    while let Some((account, result)) = results.next().await {
+        match result {
+            Ok(true) => answers.changed.push(account),
+            Ok(false) => {}
+            Err(Error::Rule(Refusal::BannedFromPrivate)) => answers.banned.push(account),
+            Err(Error::Rule(Refusal::Superseded)) => answers.is_superseded = true,
+            Err(error) => return Err(error),
+        }
+    }
+    answers.changed.sort_unstable();
+    answers.banned.sort_unstable();
+    Ok(answers)
 }
 
 #[crate::boxed]

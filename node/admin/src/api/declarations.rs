@@ -12,9 +12,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_core::conversation::{Declaration, RoomProfile};
+use tim_core::conversation::{
+    Declaration, MAX_SLOW_MODE_SECONDS, Redeclaration, RoomConfiguration, RoomProfile,
+};
 use tim_core::tenant::Tenant;
 use tim_node_service::accounts::Adoption;
+use tim_node_service::declared_rooms::WantedRoom;
 use tim_node_service::names::{Change, PREFIX};
 use utoipa::{IntoParams, ToSchema};
 
@@ -111,10 +114,25 @@ pub(super) struct RefusedName {
 
 /// A room to declare. Omitted fields stay as they are.
 #[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 #[schema(examples(json!({"topic": "Order 1001", "members": ["name:alice", "name:bob"]})))]
 pub(super) struct RoomDeclaration {
     /// All members, each as `name:NAME` or as an account ID. Other members are removed.
     members: Option<Vec<AccountRef>>,
+    /// All moderators: at most 256 of the members. They delete messages, mute, pin and ban.
+    moderators: Option<Vec<AccountRef>>,
+    /// Orders declarations: the room ignores one whose revision is lower than its highest so far.
+    revision: Option<u64>,
+    /// Whether members can no longer send, edit or revoke.
+    closed: Option<bool>,
+    /// Whether only the moderators can send.
+    announcement: Option<bool>,
+    /// Whether members can read only the messages sent during their membership.
+    history_hidden: Option<bool>,
+    /// The pause between two messages of a member who is no moderator: at most 300, or 0 for none.
+    slow_mode_seconds: Option<u32>,
+    /// Whether the room is archived.
+    archived: Option<bool>,
     /// Room topic.
     topic: Option<String>,
     /// Cover image.
@@ -123,8 +141,44 @@ pub(super) struct RoomDeclaration {
     label: Option<String>,
     /// Application-defined room type.
     kind: Option<i64>,
-    /// Application-defined key-value pairs.
+    /// Application-defined key-value pairs. They replace all present ones.
     extend: Option<BTreeMap<String, String>>,
+    /// The keys of `extend` to set, or with `null` to remove. The other keys stay.
+    extend_changes: Option<BTreeMap<String, Option<String>>>,
+}
+
+impl RoomDeclaration {
+    /// Returns everything but the accounts.
+    fn into_fields(self) -> Result<Redeclaration, Problem> {
+        if let Some(seconds) = self
+            .slow_mode_seconds
+            .filter(|seconds| *seconds > MAX_SLOW_MODE_SECONDS)
+        {
+            let observed = format!("{seconds}; valid: 0 to {MAX_SLOW_MODE_SECONDS}");
+            return Err(Problem::field("slowModeSeconds", &observed));
+        }
+        Ok(Redeclaration {
+            revision: self.revision,
+            profile: RoomProfile {
+                topic: self.topic,
+                cover: self.cover,
+                label: self.label,
+                kind: self.kind,
+                extend: self.extend,
+                extra: None,
+            },
+            extend_changes: self.extend_changes.unwrap_or_default(),
+            settings: RoomConfiguration {
+                closed: self.closed,
+                history_hidden: self.history_hidden,
+                announcement: self.announcement,
+                ..RoomConfiguration::default()
+            },
+            slow_mode_seconds: self.slow_mode_seconds,
+            archived: self.archived,
+            ..Redeclaration::default()
+        })
+    }
 }
 
 /// A declared room.
@@ -139,6 +193,13 @@ pub(super) struct DeclaredRoom {
     added: Vec<AccountIdentifier>,
     /// IDs of the members that this request has removed.
     removed: Vec<AccountIdentifier>,
+    /// IDs of the listed members that were left out because they are banned. Omitted if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    banned: Option<Vec<AccountIdentifier>>,
+    /// True if the room has a higher revision, or a concurrent declaration has stopped this one. Otherwise
+    /// omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    superseded: Option<bool>,
 }
 
 fn outcome(change: Change) -> (StatusCode, DeclarationResult) {
@@ -254,7 +315,8 @@ pub(super) async fn accounts(
 /// Creates or updates a private room that has no founder.
 ///
 /// Only the admin API changes its members and details. If the request fails, it may have taken effect in
-/// part; repeat it.
+/// part; repeat it. Concurrent declarations end in the state of one of them, and with `revision` in that of
+/// the highest.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}", tag = "rooms", operation_id = "declareRoom",
     params(("room" = String, Path, description = "`name:` and your name for the room, 1 to 256 bytes.", example = "name:order-1001"), Namespace),
     request_body = RoomDeclaration,
@@ -273,23 +335,20 @@ pub(super) async fn room(
         tenant: Tenant::new(&namespace.domain.unwrap_or_default()),
     };
     let members = caller.members("members", given.members.as_deref()).await?;
-    let profile = RoomProfile {
-        topic: given.topic,
-        cover: given.cover,
-        label: given.label,
-        kind: given.kind,
-        extend: given.extend,
-        extra: None,
-    };
+    let moderators = caller.members("moderators", given.moderators.as_deref()).await?;
+    let fields = given.into_fields()?;
     let id = tim_node_service::names::room_id(&service.runtime, &name, declaration.tenant.as_str())?;
     let concerned = Concerned::from(members.ids.as_deref().unwrap_or_default()).room(id.as_str());
     let work = async move {
-        Ok(service
-            .declare_room(&declaration, profile, members.ids, &members.names)
-            .await?)
+        let wanted = WantedRoom {
+            fields,
+            members: members.ids,
+            moderators: moderators.ids,
+        };
+        Ok(service.declare_room(&declaration, wanted, &members.names).await?)
     };
     let declared = caller.make("declare_room", concerned, work, |concerned, declared| {
-        let removed = declared.members.dismiss.iter();
+        let removed = declared.members.changed.dismiss.iter();
         removed.fold(concerned, |all, account| all.account(account.as_str()))
     });
     let declared = declared.await?;
@@ -298,8 +357,10 @@ pub(super) async fn room(
         room: RoomIdentifier::from(&declared.id),
         name,
         result,
-        added: identifiers(&declared.members.admit),
-        removed: identifiers(&declared.members.dismiss),
+        added: identifiers(&declared.members.changed.admit),
+        removed: identifiers(&declared.members.changed.dismiss),
+        banned: Some(identifiers(&declared.members.banned)).filter(|banned| !banned.is_empty()),
+        superseded: declared.members.is_superseded.then_some(true),
     };
     Ok((status, Json(room)))
 }

@@ -52,7 +52,7 @@ pub(super) struct Room {
     /// `accounts.database`.
     #[serde(skip_serializing_if = "Option::is_none")]
     founder: Option<AccountIdentifier>,
-    /// Accounts that can admit and ban members.
+    /// Accounts that can admit and ban members. In a declared room, its moderators.
     managers: Vec<AccountIdentifier>,
     /// Whether joining requires approval.
     private: bool,
@@ -62,6 +62,15 @@ pub(super) struct Room {
     history_hidden: bool,
     /// Whether only the founder and the managers can send.
     announcement: bool,
+    /// The pause between two messages of a member, if a declaration has set one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    slow_mode_seconds: Option<u32>,
+    /// True if a declaration has archived the room. Otherwise omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archived: Option<bool>,
+    /// The highest revision that was declared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revision: Option<u64>,
     /// Number of members.
     members: u32,
     /// Maximum number of members (`limits.room_members_max`).
@@ -260,6 +269,7 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<RoomRef>) -> Res
     let room = caller.room("room", &room).await?;
     let found = caller.read("find_room", rooms::find(service, &room)).await?;
     let profile = found.profile.clone();
+    let declared = found.declared_state();
     let managers = caller.visible(found.managers.clone()).await?;
     Ok(Json(Room {
         room: RoomIdentifier::from(&found.id),
@@ -269,6 +279,9 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<RoomRef>) -> Res
         closed: found.settings.closed,
         history_hidden: found.settings.history_hidden,
         announcement: found.settings.announcement,
+        slow_mode_seconds: Some(declared.slow_mode_seconds).filter(|seconds| *seconds > 0),
+        archived: declared.archived.then_some(true),
+        revision: declared.revision,
         members: found.members,
         members_max: service.runtime.config.limits.room_members_max,
         created_unix_millis: found.created_ns / 1_000_000,

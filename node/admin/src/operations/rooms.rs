@@ -159,7 +159,7 @@ pub(crate) async fn change(
         if change.founder.is_some() || change.managers.is_some() {
             return Err(Problem::field(
                 "managers",
-                "a declared room has no founder or managers; an open default room takes a founder first, and then managers",
+                "a declared room has no founder, and takes moderators in its declaration; an open default room takes a founder first, and then managers",
             ));
         }
         service.modify_declared(&declared, change.profile.clone()).await?;

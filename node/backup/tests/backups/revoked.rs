@@ -44,6 +44,7 @@ async fn commit(site: &Site, store: &Store, number: u8, operation: Operation) {
         epoch: EPOCH,
         room_members_max: 100,
         encrypted_members_max: 100,
+        last_sent_ns: std::collections::BTreeMap::new(),
         submissions: vec![Arc::new(submission)],
     }];
     let name = &site.map.range_of_id(&conversation.0).database;

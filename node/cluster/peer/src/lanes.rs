@@ -4,7 +4,7 @@ use crate::{
     audience, bytes16, class, conversation, kind, refusal, to_audience, to_bytes, to_kind, to_refusal,
 };
 use std::sync::Arc;
-use tim_core::conversation::{Entry, KnownEntry, Operation, Replicated, RoomOperation, Submission};
+use tim_core::conversation::{Entry, KnownEntry, Operation, Refusal, Replicated, RoomOperation, Submission};
 use tim_core::engine::PeerMessage;
 use tim_core::id::{AccountId, ContentHash, DeviceClass, MessageKey, Mid, Seq, SessionId, Tenure};
 use tim_core::submit::{Answer, LaneId, LaneStamp, OpenRefusal};
@@ -273,6 +273,7 @@ fn to_answer(answer: Answer) -> AnswerKind {
             body: known.body,
             cursor: cursor.map(|cursor| cursor.0),
         }),
+        Answer::Refused(Refusal::SlowMode { wait_ms }) => AnswerKind::SlowModeWaitMs(wait_ms),
         Answer::Refused(refusal) => AnswerKind::Refused(to_refusal(Some(refusal)).into()),
         Answer::Conflict => AnswerKind::Conflict(peer::Conflict {}),
         Answer::Busy => AnswerKind::Full(peer::Full {}),
@@ -326,6 +327,7 @@ fn from_answer(answer: AnswerKind) -> Option<Answer> {
             }),
         },
         AnswerKind::Refused(code) => Answer::Refused(refusal(peer::Refusal::try_from(code).ok()?)?),
+        AnswerKind::SlowModeWaitMs(wait_ms) => Answer::Refused(Refusal::SlowMode { wait_ms }),
         AnswerKind::Conflict(_) => Answer::Conflict,
         AnswerKind::Full(_) => Answer::Busy,
     })

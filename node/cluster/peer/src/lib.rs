@@ -127,7 +127,8 @@ fn kind(code: i32) -> Option<EntryKind> {
 
 fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
     match refusal {
-        None => peer::Refusal::Unspecified,
+        // Slow mode has an answer of its own, which holds the time.
+        None | Some(Refusal::SlowMode { .. }) => peer::Refusal::Unspecified,
         Some(Refusal::NotFriends) => peer::Refusal::NotFriends,
         Some(Refusal::Blocked) => peer::Refusal::Blocked,
         Some(Refusal::OwnAccount) => peer::Refusal::OwnAccount,
@@ -168,6 +169,7 @@ fn to_refusal(refusal: Option<Refusal>) -> peer::Refusal {
         Some(Refusal::InvitationInvalid) => peer::Refusal::InvitationInvalid,
         Some(Refusal::AnnouncementOnly) => peer::Refusal::AnnouncementOnly,
         Some(Refusal::TooManyPins) => peer::Refusal::TooManyPins,
+        Some(Refusal::Superseded) => peer::Refusal::Superseded,
     }
 }
 
@@ -214,5 +216,6 @@ fn refusal(refusal: peer::Refusal) -> Option<Refusal> {
         peer::Refusal::InvitationInvalid => Refusal::InvitationInvalid,
         peer::Refusal::AnnouncementOnly => Refusal::AnnouncementOnly,
         peer::Refusal::TooManyPins => Refusal::TooManyPins,
+        peer::Refusal::Superseded => Refusal::Superseded,
     })
 }

@@ -191,6 +191,8 @@ fn home_responses_round_trip() {
         Refusal::InvitationInvalid,
         Refusal::AnnouncementOnly,
         Refusal::TooManyPins,
+        Refusal::Superseded,
+        Refusal::SlowMode { wait_ms: 1_500 },
     ];
     let mut all: Vec<Answer> = refused.into_iter().map(Answer::Refused).collect();
     all.extend([Answer::Conflict, Answer::Busy]);

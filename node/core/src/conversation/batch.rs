@@ -1,11 +1,12 @@
 //! The batches that the home passes to the store, and their results.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::{Entry, KnownEntry, MemberCursor, Refusal, RoomMove, Submission};
-use crate::id::{ConversationId, DatabaseName, Epoch, Seq, Version};
+use crate::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq, Version};
 
 /// Submissions to one conversation that are decided together, in order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +20,8 @@ pub struct ConversationBatch {
     pub room_members_max: u32,
     /// The same limit for an encrypted room.
     pub encrypted_members_max: u32,
+    /// For slow mode: the timestamps of the senders' last messages in a room, as far as the home knows them.
+    pub last_sent_ns: BTreeMap<AccountId, i64>,
     /// The submissions, in the order in which they are numbered.
     pub submissions: Vec<Arc<Submission>>,
 }
@@ -37,6 +40,7 @@ impl ConversationBatch {
             epoch,
             room_members_max: 0,
             encrypted_members_max: 0,
+            last_sent_ns: BTreeMap::new(),
             submissions: Vec::new(),
         }
     }

@@ -151,7 +151,7 @@ pub enum Obstacle {
     Replicated,
     #[error("the external user database defines this room's members (accounts.database); change them there")]
     Mirror,
-    #[error("role: a declared room has only the roles `member` and `none`")]
+    #[error("role: a declared room has only the roles `member`, `manager`, `banned` and `none`")]
     Declared,
     #[error("the room is full; raise limits.room_members_max")]
     RoomFull,

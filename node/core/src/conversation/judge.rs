@@ -4,6 +4,7 @@ mod keys;
 mod mandates;
 mod merge;
 mod signed;
+mod slow_mode;
 mod target;
 
 use std::collections::BTreeMap;
@@ -121,6 +122,7 @@ pub fn decide_with(
         changed_members: BTreeMap::new(),
         members_max: batch.room_members_max,
         encrypted_members_max: batch.encrypted_members_max,
+        last_sent_ns: &batch.last_sent_ns,
         now_ns,
         replication: found.replication,
         events: Vec::new(),
@@ -233,6 +235,7 @@ pub struct Decider<'a> {
     changed_members: BTreeMap<AccountId, RoomMember>,
     members_max: u32,
     encrypted_members_max: u32,
+    last_sent_ns: &'a BTreeMap<AccountId, i64>,
     now_ns: i64,
     replication: Option<Replication<'a>>,
     /// The events that this batch has stored.
@@ -276,6 +279,9 @@ impl Decider<'_> {
             Ok(allowed) => allowed,
             Err(refusal) => return self.refuse(submission, refusal),
         };
+        if let Err(refusal) = self.check_slow_mode(submission) {
+            return self.refuse(submission, refusal);
+        }
         if self.changes_nothing(submission.operation, &allowed) {
             // An event must still be written, because it may override a concurrent change in another data
             // centre.

@@ -133,6 +133,15 @@ pub enum Refusal {
     /// The conversation has [`MAX_PINS`](super::MAX_PINS) pinned messages.
     #[error("the conversation has reached its limit of pinned messages")]
     TooManyPins,
+    /// A declaration with a higher revision, or a later one with other accounts, has reached the room.
+    #[error("another declaration has superseded this one")]
+    Superseded,
+    /// The member's last message in a room with slow mode is too recent.
+    #[error("the room is in slow mode; try again in {wait_ms} ms")]
+    SlowMode {
+        /// The rest of the pause.
+        wait_ms: u32,
+    },
 }
 
 impl Refusal {
@@ -168,6 +177,8 @@ impl Refusal {
             | Self::NotFederated
             | Self::InvitationInvalid
             | Self::AnnouncementOnly
+            | Self::Superseded
+            | Self::SlowMode { .. }
             | Self::NotHost => 4105,
             Self::Cancelled => 4108,
             Self::NoSuchRoom | Self::NothingPending => 4109,

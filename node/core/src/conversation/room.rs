@@ -9,6 +9,7 @@ mod judge;
 mod mandates;
 mod moderation;
 mod quiet;
+mod redeclaration;
 mod shown;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ pub(crate) use judge::{Found, Step, judge};
 pub use mandates::{Invitation, Mandates};
 pub use moderation::{RoomConfiguration, RoomMute, RoomSettings};
 pub use quiet::{MAX_QUIET_RUNS, QuietRun, QuietRuns};
+pub use redeclaration::{DeclaredState, MAX_SLOW_MODE_SECONDS, Redeclaration};
 pub use shown::Shown;
 pub use windows::{MAX_WINDOWS, Window, Windows};
 
@@ -62,7 +64,8 @@ pub enum RoomOperation {
     Leave,
     /// Cancels the room. The sender must be its founder and last member (rtype 17).
     Cancel,
-    /// Changes the room's profile or leaders (command 42, ntype 7); the body is a [`RoomChange`].
+    /// Changes the room's profile or leaders (command 42, ntype 7); the body is a [`RoomChange`] or a
+    /// [`Redeclaration`].
     Modify,
     /// The system adds an account to a mirror; see [`Room::is_mirror`]. Clients cannot request it.
     Admit,
@@ -186,8 +189,8 @@ impl Room {
         size_of::<Self>() + postcard::experimental::serialized_size(self).unwrap_or(MAX_PROFILE_BYTES)
     }
 
-    /// Returns whether the room mirrors an external member list. It has no leaders, and only the system
-    /// changes its members, unless it [is open](Self::is_open_declared).
+    /// Returns whether the room mirrors an external member list. It has no founder, and only the system
+    /// adds its members, unless it [is open](Self::is_open_declared).
     #[must_use]
     pub fn is_mirror(&self) -> bool {
         self.founder == AccountId::system() && !self.cancelled

@@ -246,6 +246,15 @@ pub struct Room {
     pub history_hidden: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub announcement: bool,
+    /// The `archived` of a declared room's declaration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declared_archived: Option<bool>,
+    /// Only a declared room has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slow_mode_seconds: Option<u32>,
+    /// Only a declared room has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Time>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -56,7 +56,8 @@ impl AccessControl {
         ))
     }
 
-    /// Refuses a revoke in a room, unless the message is the caller's own.
+    /// Refuses a revoke in a room, unless the message is the caller's own or a backend has made the caller a
+    /// moderator.
     #[crate::boxed]
     pub(crate) async fn check_room_revoke(
         &self,
@@ -78,8 +79,11 @@ impl AccessControl {
         }
         // A missing message is refused here too, because it may exist by the time that the home decides. The
         // error must not reveal a message that the caller cannot read.
-        if self.room(room).await?.is_none() {
+        let Some(found) = self.room(room).await? else {
             return Err(Error::NoSuchRoom(Some(RoomOperation::Revoke(mid))));
+        };
+        if found.is_run_by_backend() && found.managers.contains(&from.account) {
+            return Ok(());
         }
         let visibility = self.readable(&from.account, &Chat::Room(room.clone())).await?;
         if message.is_some_and(|message| visibility.shows(&message)) {

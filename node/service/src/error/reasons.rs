@@ -158,7 +158,8 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         Refusal::NotAllowed => rule(
             "not_allowed",
             "the account's role or the room's state does not allow this operation",
-            "ask a manager or the founder; command 42 with ntype 5 lists them. A founder must \
+            "in a room without a founder, ask the application's backend, also in order to leave. Otherwise \
+             ask a manager or the founder; command 42 with ntype 5 lists them. A founder must \
              transfer ownership before leaving, and can cancel a room only as its last member; across clusters, \
              a member continues the room instead. Only an administrator can undo an \
              administrator's mute or setting",
@@ -297,6 +298,17 @@ fn of_conversation(refusal: Refusal) -> Explanation {
             "only the founder and the managers can send in an announcement room",
             "ask one of them to send it, or to turn the setting off",
         ),
+        Refusal::Superseded => rule(
+            "superseded",
+            "another declaration of the room has superseded this one",
+            "declare the room again, with a higher revision if it has one",
+        ),
+        Refusal::SlowMode { .. } => Explanation {
+            cause: &protocol::SLOW_MODE,
+            name: "slow_mode",
+            what: "the room is in slow mode",
+            remedy: "send the message again after the room's slowModeSeconds",
+        },
         Refusal::TooManyPins => rule(
             "too_many_pins",
             "the conversation has 10 pinned messages",

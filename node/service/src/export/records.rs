@@ -128,6 +128,7 @@ pub(super) fn relation(me: &AccountId, other: &AccountId, relations: Relations) 
 pub(super) fn room(room: &Room) -> Record {
     let profile = room.profile.clone();
     let declared = room.declaration().is_some();
+    let state = room.declared_state();
     Record::Room(Box::new(format::Room {
         room: id(room.id.as_str()),
         founder: (!declared).then(|| id(room.founder.as_str())),
@@ -136,13 +137,16 @@ pub(super) fn room(room: &Room) -> Record {
         archived: room.settings.closed,
         history_hidden: room.settings.history_hidden,
         announcement: room.settings.announcement,
+        declared_archived: state.archived.then_some(true),
+        slow_mode_seconds: Some(state.slow_mode_seconds).filter(|seconds| *seconds > 0),
+        revision: state.revision,
         created_at: (room.created_ns > 0).then_some(Time(room.created_ns)),
         topic: profile.topic,
         cover: profile.cover,
         label: profile.label,
         kind: profile.kind,
         extend: profile.extend,
-        // That of a declared room holds only its name.
+        // That of a declared room holds only its name and the state above.
         extra: binaries(profile.extra).filter(|_| !declared),
     }))
 }

@@ -19,7 +19,8 @@ use tim_core::conversation::import::{
     Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
 };
 use tim_core::conversation::{
-    Declaration, MAX_PROFILE_BYTES, MAX_WINDOWS, ReactionCounts, RoomBody as _, RoomCreation, RoomProfile,
+    Declaration, DeclaredState, MAX_PROFILE_BYTES, MAX_SLOW_MODE_SECONDS, MAX_WINDOWS, ReactionCounts,
+    Redeclaration, RoomBody as _, RoomCreation, RoomProfile,
 };
 use tim_core::device::sign_on::Identity;
 use tim_core::id::{AccountId, ConversationId, RoomId};
@@ -234,14 +235,16 @@ impl<'a> Batch<'a> {
         record: format::Room,
     ) -> Result<(), Stop> {
         let id = self.resolver.any_room(references, &record.room)?;
+        let state = self.declared_state(&record)?;
         let (founder, extra) = match &record.founder {
             Some(founder) => (
                 self.resolver.founder(references, &id, founder)?,
                 binaries(record.extra),
             ),
             None => {
-                let declaration = self.declaration(references, &record)?;
-                (AccountId::system(), Some(declaration.to_extra()))
+                let mut extra = self.declaration(references, &record)?.to_extra();
+                state.write_to(&mut extra);
+                (AccountId::system(), Some(extra))
             }
         };
         let created_ns = created_ns(record.created_at)?;
@@ -275,6 +278,25 @@ impl<'a> Batch<'a> {
         };
         group.push(Some(index), change);
         Ok(())
+    }
+
+    fn declared_state(&self, record: &format::Room) -> Result<DeclaredState, Stop> {
+        let state = DeclaredState {
+            revision: record.revision,
+            slow_mode_seconds: record.slow_mode_seconds.unwrap_or(0),
+            archived: record.declared_archived.unwrap_or(false),
+            ..DeclaredState::default()
+        };
+        let level = self.importer.runtime.databases.store().features().level();
+        if state != DeclaredState::default() && (!record.declared || level < Redeclaration::LEVEL) {
+            let reason =
+                "revision, slowModeSeconds and declaredArchived need a declared room and feature level 8";
+            return Err(reason.to_owned().into());
+        }
+        if state.slow_mode_seconds > MAX_SLOW_MODE_SECONDS {
+            return Err(format!("slowModeSeconds: too long; valid: 0 to {MAX_SLOW_MODE_SECONDS}").into());
+        }
+        Ok(state)
     }
 
     /// Returns the name and tenant of a room without a founder.

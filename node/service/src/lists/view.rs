@@ -102,6 +102,8 @@ pub(super) fn conversation(
                 read_mid: common.read_mid.filter(|_| !is_invited),
                 expired_mid: common.expired_mid.filter(|_| !is_invited),
                 revision: common.revision.filter(|_| !is_invited),
+                slow_mode_seconds: Some(room.declared_state().slow_mode_seconds.cast_signed())
+                    .filter(|seconds| *seconds > 0),
                 closed: Some(room.settings.closed),
                 history_hidden: Some(room.settings.history_hidden),
                 muted_until: Some(member.muted_until_ms.saturating_mul(1_000_000)).filter(|until| *until > 0),

@@ -293,7 +293,7 @@ impl Service {
         .await;
         let found = found?;
         let row = row?
-            .filter(|row| row.standing.is_member())
+            .filter(|row| row.standing.is_member() && !found.is_run_by_backend())
             .ok_or(Refusal::NotAllowed)?;
         if !principal.is_administered {
             found.may_publish(&row, clock::wall_ms())?;

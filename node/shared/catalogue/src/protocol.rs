@@ -672,4 +672,14 @@ causes! {
         remedy: "choose a longer password",
         severity: Stays,
     }
+
+    SLOW_MODE = "TIM-P235" {
+        name: "slow_mode",
+        reason: "SlowMode",
+        what: "The room is in slow mode.",
+        why: "The account's last message there is more recent than the room's slowModeSeconds allow.",
+        meaning: "Nothing was stored. The account can still edit, react and revoke.",
+        remedy: "send it again after the time in the error",
+        severity: Stays,
+    }
 }

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use sea_orm::QueryResult;
 use serde::{Deserialize, Serialize};
 use tim_core::conversation::{
-    Entry, EntryKind, Operation, Room, RoomMove, RoomOperation, SentMessages, Submission,
+    Entry, EntryKind, Operation, Redeclaration, Room, RoomBody as _, RoomMove, RoomOperation, SentMessages,
+    Submission,
 };
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ConversationId, DeviceClass, MessageKey, Mid, RoomId, Seq, Slot};
@@ -124,6 +125,12 @@ impl Announce {
                     room: room.id.clone(),
                     entry: entry(),
                 })
+            }
+            // The members that the declaration goes on to change have their own events.
+            (_, Operation::Room(RoomOperation::Modify), _)
+                if Redeclaration::from_body(&stored.submission.body).is_some_and(|given| given.is_quiet) =>
+            {
+                None
             }
             (_, Operation::Room(operation), Some(room)) if self.rooms => Some(EventBody::RoomChanged {
                 room: room.id.clone(),

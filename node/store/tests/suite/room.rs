@@ -86,6 +86,7 @@ impl Room {
             epoch: self.epoch,
             room_members_max: 100_000,
             encrypted_members_max: 100,
+            last_sent_ns: std::collections::BTreeMap::new(),
             submissions: submissions.into_iter().map(Arc::new).collect(),
         }
     }

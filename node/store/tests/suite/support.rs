@@ -293,6 +293,7 @@ impl Pair {
             epoch: EPOCH,
             room_members_max: 100,
             encrypted_members_max: 100,
+            last_sent_ns: std::collections::BTreeMap::new(),
             submissions: submissions.into_iter().map(Arc::new).collect(),
         }
     }

@@ -247,7 +247,8 @@ async fn declared_room_is_changed_only_by_the_admin_api_until_it_is_deleted() {
         ("PUT", "/members/name:unknown", NULL, 404),
         ("DELETE", "/members/name:alice", NULL, 204),
         ("DELETE", "/members/name:alice", NULL, 204),
-        ("PUT", "/banned/name:bob", NULL, 409),
+        ("PUT", "/banned/name:bob", NULL, 204),
+        ("PUT", "/members/name:bob", NULL, 204),
         ("PUT", "/muted/name:bob", json!({"seconds": 60}), 204),
         ("PATCH", "", json!({"topic": "New"}), 204),
         ("PATCH", "", json!({"managers": ["name:bob"]}), 400),
@@ -367,6 +368,86 @@ async fn equal_declarations_race_on_three_nodes_while_one_is_killed() {
     let rooms = api(&it, "GET", "/rooms", NULL, 200).await;
     assert_eq!(rooms["rooms"].as_array().unwrap().len(), 1, "{rooms}");
     assert_eq!(rooms["rooms"][0]["members"], names.len());
+}
+
+#[tim_macros::scenario]
+async fn different_declarations_on_three_nodes_end_in_one_of_their_states() {
+    let it = backend::start(3, "").await;
+    let couriers = ["a", "b", "c"];
+    api(
+        &it,
+        "PUT",
+        "/accounts",
+        batch(&set(&["buyer", "a", "b", "c"])),
+        200,
+    )
+    .await;
+    for round in 0..6 {
+        let has_revisions = round >= 3;
+        let path = format!("/rooms/name:order{round}");
+        api(&it, "PUT", &path, json!({"members": ["name:buyer"]}), 201).await;
+        let requests = couriers.iter().enumerate().map(|(place, courier)| {
+            let name = format!("name:{courier}");
+            let body = json!({
+                "topic": courier,
+                "members": ["name:buyer", name],
+                "moderators": [name],
+                "revision": has_revisions.then_some(place),
+            });
+            it.call((place + round) % 3, &it.admin, ("PUT", &path), body)
+        });
+        for (status, response) in join_all(requests).await {
+            assert_eq!(status, 200, "{response}");
+        }
+        let room = api(&it, "GET", &path, NULL, 200).await;
+        let winner = room["topic"].as_str().unwrap();
+        assert!(!has_revisions || winner == "c", "{room}");
+        assert_eq!(names_in(&room, "managers"), set(&[winner]));
+        let listed = api(&it, "GET", &format!("{path}/members"), NULL, 200).await;
+        assert_eq!(names_in(&listed, "accounts"), set(&["buyer", winner]));
+    }
+}
+
+#[tim_macros::scenario]
+async fn declaration_keeps_bans_other_keys_and_higher_revisions() {
+    let it = backend::start(1, "").await;
+    api(&it, "PUT", "/accounts", batch(&set(&["alice", "bob"])), 200).await;
+    let path = "/rooms/name:order";
+    let both = json!(["name:alice", "name:bob"]);
+    let first = json!({"members": both, "revision": 1, "extend": {"status": "open", "due": "May", "x": "y"}});
+    api(&it, "PUT", path, first.clone(), 201).await;
+    api(&it, "PUT", &format!("{path}/banned/name:bob"), NULL, 204).await;
+    let second = json!({
+        "members": both,
+        "revision": 2,
+        "archived": true,
+        "slowModeSeconds": 300,
+        "extendChanges": {"status": "shipped", "x": null},
+    });
+    let declared = api(&it, "PUT", path, second, 200).await;
+    assert_eq!(names_in(&declared, "banned"), set(&["bob"]));
+    assert_eq!(api(&it, "PUT", path, first, 200).await["superseded"], true);
+    let found = api(&it, "GET", path, NULL, 200).await;
+    let fields = ["members", "revision", "archived", "slowModeSeconds", "extend"].map(|field| &found[field]);
+    assert_eq!(
+        json!(fields),
+        json!([1, 2, true, 300, {"status": "shipped", "due": "May"}])
+    );
+
+    let send = async |id: u32| {
+        let message = json!({"id": id, "room": "name:order", "text": "hello"});
+        it.call(0, &it.admin, ("POST", "/accounts/name:alice/messages"), message)
+            .await
+    };
+    assert_eq!(send(1).await.0, 201);
+    let (_, refused) = send(2).await;
+    assert!(
+        refused.to_string().contains("slow mode; try again in"),
+        "{refused}"
+    );
+    assert_eq!(send(1).await.0, 200, "a retry passes");
+    api(&it, "PUT", path, json!({"moderators": ["name:alice"]}), 200).await;
+    assert_eq!(send(2).await.0, 201);
 }
 
 #[tim_macros::scenario]
@@ -706,12 +787,12 @@ async fn export_moves_declarations_to_a_cluster_with_another_storage_key() {
         .await;
     assert_eq!(names_in(&changed, "removed"), set(&["alice"]));
 
-    // No record gives a declared room a leader, or an account the name of another.
+    // No record gives a declared room a founder or a join request, or an account the name of another.
     let [empty, bob] = ["empty", "bob"].map(|name| json!({"name": name, "domain": "shop"}));
     for (record, outcome) in [
         (json!({"type": "room", "room": empty, "founder": bob}), "kept"),
         (
-            json!({"type": "member", "room": empty, "account": bob, "role": "manager"}),
+            json!({"type": "member", "room": empty, "account": bob, "role": "applicant"}),
             "refused",
         ),
         (

@@ -72,6 +72,7 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
         epoch,
         room_members_max: 1,
         encrypted_members_max: 1,
+        last_sent_ns: std::collections::BTreeMap::new(),
         submissions: submissions.collect(),
     };
     let now = tim_environment::clock::unix_time();

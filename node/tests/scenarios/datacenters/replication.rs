@@ -457,6 +457,7 @@ async fn store(deployment: &Deployment, conversations: &[(ConversationId, [Accou
             epoch,
             room_members_max: 1,
             encrypted_members_max: 1,
+            last_sent_ns: std::collections::BTreeMap::new(),
             submissions: (1..=count).map(submission).map(Arc::new).collect(),
         };
         let now_ns = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_nanos()).unwrap();

@@ -10,11 +10,12 @@ use futures::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use tim_config::Reach;
-use tim_core::conversation::{Declaration, RoomOperation, RoomProfile, SentMessages};
+use tim_core::conversation::{Declaration, RoomOperation, SentMessages};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
 use tim_node_service::accounts::deletion;
+use tim_node_service::declared_rooms::WantedRoom;
 use tim_node_service::messenger::Chat;
 use tim_node_service::{Principal, RoomList, Service};
 use tim_store::{Listed, ListedConversation};
@@ -150,7 +151,11 @@ async fn declare(service: &Service, name: &str, members: Vec<AccountId>) -> Room
         tenant: Tenant::default(),
     };
     let names = BTreeMap::new();
-    let declared = service.declare_room(&declaration, RoomProfile::default(), Some(members), &names);
+    let wanted = WantedRoom {
+        members: Some(members),
+        ..WantedRoom::default()
+    };
+    let declared = service.declare_room(&declaration, wanted, &names);
     declared.await.unwrap().id
 }
 

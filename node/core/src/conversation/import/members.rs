@@ -58,7 +58,7 @@ fn fingerprint(private: bool, founder: &AccountId, profile: &RoomProfile) -> u12
 }
 
 fn fingerprint_of(room: &Room) -> u128 {
-    fingerprint(room.private, &room.founder, &room.profile)
+    fingerprint(room.private, &room.founder, &room.without_claims().profile)
 }
 
 impl Settings {
@@ -236,11 +236,11 @@ impl Decider {
         }
         let joins = wanted.standing.is_member() && !present.standing.is_member();
         let is_declared = room.declaration().is_some();
-        let is_plain =
-            !wanted.is_manager && [Standing::MEMBER, Standing::default()].contains(&wanted.standing);
+        // An account's own side of the relation is set only together with the room's.
+        let is_declarable = wanted.standing.is_member() || wanted.standing.account == Relation::None;
         let verdict = match self.found.obstacle {
             Some(obstacle) => Verdict::Refused(obstacle),
-            None if is_declared && !is_plain => Verdict::Refused(Obstacle::Declared),
+            None if is_declared && !is_declarable => Verdict::Refused(Obstacle::Declared),
             None if room.is_mirror() && !is_declared => Verdict::Refused(Obstacle::Mirror),
             None if is_contradictory => Verdict::Refused(Obstacle::Contradiction),
             None if is_founder => Verdict::Refused(Obstacle::Founder),

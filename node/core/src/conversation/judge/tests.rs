@@ -46,6 +46,7 @@ fn batch(expected: u64, submissions: Vec<Submission>) -> ConversationBatch {
         epoch: Epoch(1),
         room_members_max: 100,
         encrypted_members_max: 100,
+        last_sent_ns: std::collections::BTreeMap::new(),
         submissions: submissions.into_iter().map(Arc::new).collect(),
     }
 }

@@ -105,6 +105,7 @@ impl Site {
             epoch: Epoch(1),
             room_members_max: 10,
             encrypted_members_max: 10,
+            last_sent_ns: BTreeMap::new(),
             submissions: submissions.into_iter().map(Arc::new).collect(),
         };
         let Decision::Apply {

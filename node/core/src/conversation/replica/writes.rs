@@ -7,8 +7,8 @@
 use super::registers::{SIDES, creation};
 use super::{Leaders, MemberRegisters, Registers, Write, profile};
 use crate::conversation::{
-    Operation, Rank, Relation, Relations, Room, RoomBody, RoomChange, RoomConfiguration, RoomMember,
-    RoomOperation, RoomProfile, Side, Submission,
+    Operation, Rank, Redeclaration, Relation, Relations, Room, RoomBody, RoomChange, RoomConfiguration,
+    RoomMember, RoomOperation, RoomProfile, Side, Submission,
 };
 
 /// An allowed request to a room, and its local effect.
@@ -45,6 +45,8 @@ impl RoomRequest<'_> {
         let is_any = |operations: &[RoomOperation]| operations.iter().any(|one| self.is(*one));
         match write {
             Write::Part(..) => is_any(&[Join, JoinByLink, Invite, Ban, Block]),
+            // A declaration must not lift a concurrent ban.
+            Write::Banned(..) if self.submission.claim().is_some() => false,
             Write::Banned(..) => {
                 is_any(&[Ban, Admit]) || (is_any(&[Pull, Invite]) && self.sender_rank() >= Rank::Manager)
             }
@@ -104,7 +106,14 @@ impl Registers {
             };
             return vec![leaders, Write::Cancelled(after.cancelled)];
         }
-        let change: RoomChange = request.body(RoomOperation::Modify);
+        let mut change: RoomChange = request.body(RoomOperation::Modify);
+        let mut given: RoomConfiguration = request.body(RoomOperation::Configure);
+        if request.is(RoomOperation::Modify)
+            && let Some(declared) = Redeclaration::from_body(&request.submission.body)
+        {
+            change.profile = declared.written_fields();
+            given = declared.settings;
+        }
         let mut writes = Vec::new();
         if before.is_none() {
             writes.push(Write::Creation(creation(after)));
@@ -115,7 +124,6 @@ impl Registers {
         if before.is_some_and(|before| before.cancelled != after.cancelled) {
             writes.push(Write::Cancelled(after.cancelled));
         }
-        let given: RoomConfiguration = request.body(RoomOperation::Configure);
         if given.makes_private {
             writes.push(Write::Creation(creation(after)));
         }

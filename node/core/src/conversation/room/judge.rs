@@ -79,7 +79,8 @@ pub(crate) fn judge(
         RoomOperation::Application => of.speak(EntryKind::RoomApplication),
         RoomOperation::Edit(_) => of.speak(EntryKind::RoomEdit),
         RoomOperation::React(_) => of.speak(EntryKind::RoomReaction),
-        RoomOperation::Revoke(_) | RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
+        RoomOperation::Revoke(_) => of.revoke(),
+        RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
         RoomOperation::Mute => of.mute(submission),
         RoomOperation::Configure => of.configure(submission),
         RoomOperation::Encrypt => of.encrypt(),
@@ -88,13 +89,14 @@ pub(crate) fn judge(
         RoomOperation::MemberList => of.publish_member_list(),
         RoomOperation::Pin => of.pin(),
         RoomOperation::Unreact(_) => of.by_target().unreact(),
-        RoomOperation::Admit => of.admit_as_said(),
-        RoomOperation::Dismiss => of.dismiss(),
+        RoomOperation::Admit => of.admit_as_said(submission.claim()),
+        RoomOperation::Dismiss => of.dismiss(submission.claim()),
         RoomOperation::Restate if *of.sender == AccountId::system() => Ok(Step::of(EntryKind::Unannounced)),
         RoomOperation::Restate => Err(Refusal::NotAllowed),
         RoomOperation::Modify if of.is_by_declarer() => of.modify_declared(submission),
         RoomOperation::Cancel if of.is_by_declarer() => of.cancel_declared(),
-        RoomOperation::Ban if of.is_by_declarer() && !room.private => Ok(of.banned()),
+        RoomOperation::Ban if of.is_by_declarer() => Ok(of.banned()),
+        RoomOperation::Ban if room.is_run_by_backend() => of.ban(),
         _ if room.is_mirror() && !room.is_open_declared() => Err(Refusal::NotAllowed),
         RoomOperation::Create => Err(Refusal::NoSuchRoom),
         RoomOperation::Join => of.join(submission.content_hash),
@@ -404,7 +406,7 @@ impl Operation<'_> {
     fn configure(&self, submission: &Submission) -> Result<Step, Refusal> {
         let change = RoomConfiguration::from_body(&submission.body).ok_or(Refusal::Malformed)?;
         self.by_moderator()?;
-        if change.makes_private && *self.sender != AccountId::system() {
+        if (change.makes_private || self.room.is_run_by_backend()) && *self.sender != AccountId::system() {
             return Err(Refusal::NotAllowed);
         }
         Ok(Step {

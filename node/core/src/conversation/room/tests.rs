@@ -1,3 +1,4 @@
+mod declared;
 mod encryption;
 mod invitations;
 mod mirror;
@@ -29,6 +30,8 @@ struct World {
     now_ns: i64,
     /// The key epoch that submissions name.
     key_epoch: Option<u64>,
+    /// The claim that submissions carry.
+    claim: Option<ContentHash>,
 }
 
 fn room_id() -> RoomId {
@@ -87,11 +90,13 @@ impl World {
             sender_class: DeviceClass(1),
             operation: Operation::Room(operation),
             client_id: None,
-            content_hash: ContentHash(std::array::from_fn(|place| {
-                body.get(place).copied().unwrap_or_default()
-            })),
+            content_hash: self.claim.unwrap_or_else(|| {
+                ContentHash(std::array::from_fn(|place| {
+                    body.get(place).copied().unwrap_or_default()
+                }))
+            }),
             attempt: 1,
-            vouched: false,
+            vouched: self.claim.is_some(),
             key_epoch: self.key_epoch,
             body,
             replicated: None,
@@ -118,6 +123,7 @@ impl World {
             epoch: Epoch(1),
             room_members_max: MEMBERS_MAX,
             encrypted_members_max: MEMBERS_MAX - 1,
+            last_sent_ns: BTreeMap::new(),
             submissions: vec![Arc::new(submission)],
         };
         let Decision::Apply {

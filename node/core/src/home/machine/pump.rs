@@ -214,12 +214,14 @@ impl Home {
         self.queued -= count;
         hosted.in_flight = hosted.queue.drain(..count).collect();
         hosted.running = Some(request);
+        let senders = hosted.in_flight.iter().map(|queued| &queued.submission.sender);
         batches.push(ConversationBatch {
             conversation,
             expected_version: version,
             epoch,
             room_members_max: self.config.room_members_max,
             encrypted_members_max: self.config.encrypted_members_max,
+            last_sent_ns: hosted.last_sent.of(senders),
             submissions: hosted
                 .in_flight
                 .iter()

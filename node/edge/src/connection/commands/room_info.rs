@@ -98,7 +98,11 @@ fn bean(room: &Room) -> TimRoomBean {
         kind: profile.kind,
         create_time: Some(room.created_ns),
         extend: profile.extend,
-        extra: profile.extra,
+        // The rest of a declared room's `extra` is the server's own.
+        extra: room
+            .declaration()
+            .map(|declared| declared.to_extra())
+            .or(profile.extra),
     }
 }
 

@@ -92,6 +92,7 @@ impl Room {
             epoch: EPOCH,
             room_members_max: 100_000,
             encrypted_members_max: 100,
+            last_sent_ns: std::collections::BTreeMap::new(),
             submissions,
         };
         let outcome = append::commit(&self.database, &[batch], NOW_NS)

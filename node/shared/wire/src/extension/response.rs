@@ -166,6 +166,8 @@ wire_struct! {
         optional 26 "unseenMentions" unseen_mentions: Vec<TimMention>,
         /// Set if the caller has marked it as unread.
         optional 27 "markedUnread" marked_unread: bool,
+        /// The pause that the room demands between two messages of a member who is no moderator.
+        optional 28 "slowModeSeconds" slow_mode_seconds: i32,
     }
 }
 

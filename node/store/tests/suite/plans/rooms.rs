@@ -64,6 +64,7 @@ impl Room {
             epoch: EPOCH,
             room_members_max: 100_000,
             encrypted_members_max: 100,
+            last_sent_ns: std::collections::BTreeMap::new(),
             submissions: submissions.into_iter().map(Arc::new).collect(),
         };
         let outcome = append_one(database, batch).await;

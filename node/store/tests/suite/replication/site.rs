@@ -87,6 +87,7 @@ impl Site {
             epoch: self.epoch,
             room_members_max: 1_000,
             encrypted_members_max: 1_000,
+            last_sent_ns: std::collections::BTreeMap::new(),
             submissions: submissions.into_iter().map(Arc::new).collect(),
         }
     }

@@ -21,6 +21,7 @@ pub(super) fn check(input: &[u8]) {
         epoch: Epoch(0),
         room_members_max: 1,
         encrypted_members_max: 1,
+        last_sent_ns: std::collections::BTreeMap::new(),
         submissions: vec![Arc::new(submission), Arc::new(scrubbed)],
     };
     let replication = Replication {

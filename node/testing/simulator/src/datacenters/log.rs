@@ -53,6 +53,7 @@ impl Log {
             epoch: Epoch(1),
             room_members_max: ROOM_MEMBERS_MAX,
             encrypted_members_max: ROOM_MEMBERS_MAX,
+            last_sent_ns: BTreeMap::new(),
             submissions: submissions.to_vec(),
         };
         let events = self.known_events(submissions, context.mutation);

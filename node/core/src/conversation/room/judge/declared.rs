@@ -1,13 +1,63 @@
-//! The operations with which the system changes and ends a declared room. Other mirrors allow neither.
+//! The rules of declared rooms. The system changes and ends them, which other mirrors do not allow.
 
 use super::{Operation, Step};
-use crate::conversation::room::{MAX_PROFILE_BYTES, Room, RoomBody, RoomChange};
+use crate::conversation::room::{MAX_MANAGERS, MAX_PROFILE_BYTES, Redeclaration, Room, RoomBody, RoomChange};
 use crate::conversation::{EntryKind, Refusal, Submission};
-use crate::id::AccountId;
+use crate::id::{AccountId, ContentHash};
 
 impl Operation<'_> {
     pub(super) fn is_by_declarer(&self) -> bool {
         *self.sender == AccountId::system() && self.room.declaration().is_some()
+    }
+
+    /// A backend freezes its room's history by closing it, and an author's messages by removing the author.
+    pub(super) fn revoke(&self) -> Result<Step, Refusal> {
+        if self.room.is_run_by_backend() && !self.by_administrator {
+            if !self.is_member(self.sender) {
+                return Err(Refusal::NotAMember);
+            }
+            self.not_closed()?;
+        }
+        Ok(Step::of(EntryKind::RoomRevoke))
+    }
+
+    /// Refuses a change of members that belongs to a superseded declaration.
+    pub(super) fn holds_members_claim(&self, claim: Option<ContentHash>) -> Result<(), Refusal> {
+        if claim.is_some() && claim != self.room.declared_state().members_claim {
+            return Err(Refusal::Superseded);
+        }
+        Ok(())
+    }
+
+    fn redeclare(&self, given: &Redeclaration) -> Result<Step, Refusal> {
+        let room = given.apply(self.room)?;
+        if !self.room.is_run_by_backend() || (given.is_quiet && !room.looks_like(self.room)) {
+            return Err(Refusal::NotAllowed);
+        }
+        Ok(Step {
+            room: Some(room),
+            ..Step::of(EntryKind::Unannounced)
+        })
+    }
+
+    /// Leaves out those who are not members, for example because they are banned.
+    fn set_moderators(&self, mut managers: Vec<AccountId>, claim: ContentHash) -> Result<Step, Refusal> {
+        if Some(claim) != self.room.declared_state().moderators_claim {
+            return Err(Refusal::Superseded);
+        }
+        if managers.len() > MAX_MANAGERS {
+            return Err(Refusal::Malformed);
+        }
+        managers.retain(|manager| self.is_member(manager));
+        managers.sort();
+        managers.dedup();
+        Ok(Step {
+            room: Some(Room {
+                managers,
+                ..self.room.clone()
+            }),
+            ..Step::of(EntryKind::Unannounced)
+        })
     }
 
     /// Changes the profile, except for the part that holds the declaration. An open room can get a founder,
@@ -15,6 +65,12 @@ impl Operation<'_> {
     pub(super) fn modify_declared(&self, submission: &Submission) -> Result<Step, Refusal> {
         let change = RoomChange::from_body(&submission.body).ok_or(Refusal::Malformed)?;
         self.not_cancelled()?;
+        if let Some(given) = Redeclaration::from_body(&submission.body) {
+            return self.redeclare(&given);
+        }
+        if let (Some(managers), Some(claim)) = (&change.managers, submission.claim()) {
+            return self.set_moderators(managers.clone(), claim);
+        }
         let mut room = self.room.clone();
         match change.founder {
             _ if change.managers.is_some() => return Err(Refusal::NotAllowed),

@@ -69,18 +69,23 @@ impl Operation<'_> {
         }
     }
 
-    /// Adds an account to a mirror, regardless of earlier bans and blocks.
-    pub(super) fn admit_as_said(&self) -> Result<Step, Refusal> {
+    /// Adds an account to a mirror, regardless of earlier blocks. A ban stops only a declaration.
+    pub(super) fn admit_as_said(&self, claim: Option<ContentHash>) -> Result<Step, Refusal> {
         self.by_system()?;
+        self.holds_members_claim(claim)?;
         let row = self.row(self.target);
+        if claim.is_some() && row.standing.is_banned() {
+            return Err(Refusal::BannedFromPrivate);
+        }
         if row.standing.is_member() {
             return Err(Refusal::AlreadyMember);
         }
         self.admit(row, EntryKind::RoomPulled)
     }
 
-    pub(super) fn dismiss(&self) -> Result<Step, Refusal> {
+    pub(super) fn dismiss(&self, claim: Option<ContentHash>) -> Result<Step, Refusal> {
         self.by_system()?;
+        self.holds_members_claim(claim)?;
         let row = self.row(self.target);
         if !row.standing.is_member() {
             return Err(Refusal::NothingPending);
