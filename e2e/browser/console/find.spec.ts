@@ -1,7 +1,8 @@
+import { readFile } from "node:fs/promises";
 import { pick, press } from "../chat/steps.ts";
 import { test } from "../sdk/steps.ts";
 import { expect } from "../support/fixtures.ts";
-import { fact, openConsole } from "./steps.ts";
+import { act, fact, go, openConsole } from "./steps.ts";
 
 test.use({ clusterOptions: { admin: true } });
 
@@ -51,4 +52,33 @@ test("accounts and rooms are sorted and found by their shown names", async ({ op
   await pick(tab, "Add member");
   await expect(fact(tab, "Members")).toHaveText("2");
   expect(await ann.members(room)).toContain(carol.account);
+
+  const name = "<i>ticket 7";
+  const url = `${cluster.adminUrl}api/v1/rooms/name:${encodeURIComponent(name)}`;
+  const admin = { authorization: `Bearer ${cluster.tokens?.admin}` };
+  const people = { members: [ann.account, carol.account], moderators: [ann.account] };
+  const data = { topic: "Refund", ...people, announcement: true, slowModeSeconds: 30, archived: true, revision: 7 };
+  // A new cluster refuses these fields until it has raised its feature level.
+  await expect.poll(async () => (await request.put(url, { headers: admin, data })).ok()).toBe(true);
+  const declared = (await (await request.get(url, { headers })).json()).room;
+  await go(tab, "Rooms");
+  await tab.enter("#page [name=name]", name);
+  await expect(tab.at("#page h2")).toHaveText(["Refund", "Moderators", "Members", "Banned from the room"]);
+  const facts = { "Room ID": declared, "Declared name": name, "Slow mode": "30 s", Archived: "Yes", Revision: "7" };
+  for (const [term, value] of Object.entries(facts)) await expect(fact(tab, term).first()).toHaveText(value);
+  await tab.shows("#page", "Only moderators can send");
+  await tab.shows("#page", "Your backend declares this room");
+
+  const posted = await request.post(`${url}/messages`, { headers: admin, data: { id: 1, text: "Refund issued" } });
+  await ann.report({ room: declared }, { reason: "spam", mid: (await posted.json()).message.number });
+  await tab.click("nav a", "Reports");
+  await expect(fact(tab, "Author").first()).toHaveText("The backend");
+  await expect(tab.at("#page .badge")).toHaveCount(0);
+
+  await tab.page.getByRole("link", { name: "ann", exact: true }).click();
+  const [download] = await Promise.all([tab.page.waitForEvent("download"), act(tab, "Export data")]);
+  const lines = (await readFile(await download.path(), "utf8")).trimEnd().split("\n");
+  const records = lines.map((line) => JSON.parse(line));
+  expect(records[0]).toMatchObject({ format: "tim-account-export", account: ann.account });
+  expect(records.at(-1).type).toBe("end");
 });

@@ -1,15 +1,18 @@
 // One account or bot.
 
 /** @import { Field } from "./dialogs.js" */
-/** @import { Device, View } from "./types.d.ts" */
+/** @import { Device, Routes, View } from "./types.d.ts" */
 import { call, may } from "./api.js";
 import { accountStatus, ban, eraseRecent, unban } from "./ban.js";
 import { action, domainLabel } from "./dialogs.js";
-import { actions, badge, card, element, fact, isolated } from "./dom.js";
-import { time } from "./format.js";
+import { actions, badge, card, element, fact, isolated, saveAs, temporaryUrl } from "./dom.js";
+import { size, time } from "./format.js";
 import { identityCards, logoutCaveat } from "./identities.js";
 import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table, withHandle } from "./lists.js";
 import { reportsAbout } from "./reports.js";
+
+/** The browser holds the whole export until it is saved. */
+const EXPORT_BYTES_MAX = 256 * 1024 * 1024;
 
 /** @type {Field} */
 export const PASSWORD = {
@@ -131,6 +134,22 @@ const deviceRow = (account, { id, resource, bot, online, lastLoginUnixMillis }) 
   ),
 });
 
+/**
+ * Saves nothing unless every page has arrived, because a part would pass for the whole export.
+ * @type {(account: string, first: Routes["GET /accounts/{account}/export"]) => Promise<void>}
+ */
+async function saveExport(account, first) {
+  let page = first;
+  const parts = [new Blob([page.lines])];
+  while (page.next) {
+    if (parts.reduce((bytes, part) => bytes + part.size, 0) > EXPORT_BYTES_MAX)
+      throw new Error(`The export is larger than ${size(EXPORT_BYTES_MAX)}. Use tim accounts export.`);
+    page = await call("GET /accounts/{account}/export", { account, after: page.next });
+    parts.push(new Blob([page.lines]));
+  }
+  saveAs(temporaryUrl(new Blob(parts, { type: "application/octet-stream" })), `${account}.jsonl`);
+}
+
 /** @type {View} */
 export async function accountView({ id: account = "" }) {
   const [state, profile, { devices }, rooms] = await Promise.all([
@@ -166,6 +185,16 @@ export async function accountView({ id: account = "" }) {
     ...(state.blockedUntilUnixMillis
       ? [unban(target), eraseRecent(target)]
       : [ban({ ...target, name: withHandle(target.name, profile.handle) })]),
+    action("Export data", "GET /accounts/{account}/export", {
+      ids: { account },
+      title: "Download this account's data?",
+      subject,
+      warning:
+        "The file holds its profile, devices, contacts, rooms and sent messages, without their attachments. " +
+        "Encrypted messages stay encrypted. The audit log records the export.",
+      after: (_, first) => saveExport(account, first),
+      done: "The export is complete.",
+    }),
     action("Delete account", "DELETE /accounts/{account}", {
       ids: { account },
       title: "Delete this account?",

@@ -21,7 +21,7 @@ const STATUS_MS = 5000;
  * @property {Field[]} [fields]
  * @property {(values: Values) => Parameters | Promise<Parameters>} [parameters]
  * @property {(values: Values) => object | Promise<object>} [body]
- * @property {(values: Values) => Promise<unknown>} [after] Further calls. If one fails, the user can repeat the whole change.
+ * @property {(values: Values, result: Result) => Promise<unknown>} [after] Further calls. If one fails, the user can repeat the whole change.
  * @property {(result: Result) => Values} [secrets] Values that are shown once, by their labels.
  * @property {(result: Result) => string} [next] The page to open. By default, the current one is reloaded.
  * @property {string} done
@@ -132,7 +132,7 @@ function ask(label, route, change) {
       const values = valuesOf(form);
       const all = { ...change.ids, ...(await change.parameters?.(values)) };
       const result = await call(route, all, { body: await change.body?.(values) });
-      await change.after?.(values);
+      await change.after?.(values, result);
       dialog.close();
       if (secrets) await reveal(done, secrets(result));
       else announce(done);

@@ -1,5 +1,8 @@
 // DOM helpers. Strings always become text nodes, never markup.
 
+/** How long the browser has to start reading a file. */
+const URL_LIFETIME_MS = 60_000;
+
 /**
  * @param {string} id
  * @returns {HTMLElement}
@@ -84,6 +87,16 @@ export function hashOf(page, parameters) {
 
 /** @type {(href: string, label: Node | string) => HTMLAnchorElement} */
 export const link = (href, label) => Object.assign(element("a", "", label), { href });
+
+/** @param {Blob} file */
+export function temporaryUrl(file) {
+  const url = URL.createObjectURL(file);
+  setTimeout(() => URL.revokeObjectURL(url), URL_LIFETIME_MS);
+  return url;
+}
+
+/** @type {(url: string, name: string) => void} */
+export const saveAs = (url, name) => Object.assign(link(url, ""), { download: name }).click();
 
 /** @param {string} text */
 export const setAlert = (text) => update("alert", text ? [element("p", "", text)] : []);

@@ -2,14 +2,12 @@
 
 /** @import { ReportedFile, ReportedMessage } from "./types.d.ts" */
 import { call, describe } from "./api.js";
-import { actions, badge, button, element, errorNote, isolated, link } from "./dom.js";
+import { actions, badge, button, element, errorNote, isolated, saveAs, temporaryUrl } from "./dom.js";
 import { size, time } from "./format.js";
 
 /** Other types, such as SVG, could run a script in the console's origin if they were opened in a tab. */
 const PICTURES = ["image/png", "image/jpeg", "image/gif", "image/webp", "image/avif"];
 const DOWNLOAD_TIMEOUT_MS = 600_000;
-/** How long the browser has to start reading a downloaded file. */
-const URL_LIFETIME_MS = 60_000;
 
 /** @type {(caption: string, text: string) => HTMLElement} */
 export const quote = (caption, text) =>
@@ -59,9 +57,7 @@ export function fileView(report, file) {
       control.disabled = true;
       try {
         const content = await call("GET /reports/{report}/file", { report }, { timeoutMs: DOWNLOAD_TIMEOUT_MS });
-        const url = URL.createObjectURL(new Blob([content], { type }));
-        setTimeout(() => URL.revokeObjectURL(url), URL_LIFETIME_MS);
-        await use(url);
+        await use(temporaryUrl(new Blob([content], { type })));
       } catch (error) {
         output.replaceChildren(errorNote(describe(error)));
       }
@@ -75,12 +71,10 @@ export function fileView(report, file) {
     await picture.decode();
     output.replaceChildren(picture);
   }
-  /** @param {string} url */
-  const save = (url) => Object.assign(link(url, ""), { download: file.name }).click();
   const buttons = actions(
     element("span", "", isolated(file.name), ` · ${size(file.size)}`),
     PICTURES.includes(file.mediaType) ? loader("Show picture", file.mediaType, show) : "",
-    loader("Download", "application/octet-stream", save),
+    loader("Download", "application/octet-stream", (url) => saveAs(url, file.name)),
   );
   const warning = element("p", "", badge("No copy", "bad"), " This file is lost when its message is deleted.");
   return element("div", "stack", buttons, file.kept ? "" : warning, output);

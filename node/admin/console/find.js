@@ -1,4 +1,4 @@
-// Finds accounts, bots and rooms by their shown name, their login name or their ID.
+// Finds accounts, bots and rooms by their shown name, their login name or declared name, or their ID.
 
 /** @import { Values } from "./dialogs.js" */
 /** @import { Load } from "./lists.js" */
@@ -6,7 +6,7 @@
 import { ApiError, call } from "./api.js";
 import { ChoiceNeeded, domainFields } from "./dialogs.js";
 import { element, hashOf } from "./dom.js";
-import { linkTo, namedAccount, search, subjectOf, table, withHandle } from "./lists.js";
+import { linkTo, namedAccount, namedRoom, search, subjectOf, table, withHandle } from "./lists.js";
 
 /** @typedef {{ accounts: Account, bots: Account, rooms: Room }} Items */
 
@@ -25,6 +25,9 @@ const targetOf = (item) =>
 
 /** @type {(one: Account | Room, other: Account | Room) => number} */
 const byName = (one, other) => collator.compare(targetOf(one).name, targetOf(other).name);
+
+/** @param {string} text */
+const mayBeId = (text) => !/^\.{0,2}$/.test(text);
 
 /** @param {unknown} error */
 function unlessUnknown(error) {
@@ -48,26 +51,35 @@ const matches =
   };
 
 /**
- * Resolves an ID or a login name. The ID comes first, because anyone can register another account's ID as a name.
- * @type {(kind: keyof Items, values: Values) => Promise<string | undefined>}
+ * Resolves a room's ID, or its declared name with or without the prefix.
+ * @param {Values} values
  */
-async function exactMatch(kind, { name = "", domain }) {
-  const mayBeId = !/^\.{0,2}$/.test(name);
-  const route = kind === "rooms" ? "GET /rooms/{room}" : "GET /accounts/{account}";
-  if (mayBeId && (await call(route, { [kind === "rooms" ? "room" : "account"]: name }).catch(unlessUnknown)))
-    return name;
-  if (kind === "rooms") return undefined;
+async function exactRoom({ name = "", domain }) {
+  /** @param {string} room */
+  const find = (room) =>
+    // The API refuses a domain beside an ID.
+    call("GET /rooms/{room}", { room, domain: /^name(64)?:/.test(room) ? domain : undefined }).catch(unlessUnknown);
+  const found = (mayBeId(name) && (await find(name))) || (await find(`name:${name}`));
+  return found?.room;
+}
+
+/**
+ * Resolves an ID or a login name. The ID comes first, because anyone can register another account's ID as a name.
+ * @param {Values} values
+ */
+async function exactAccount({ name = "", domain }) {
+  if (mayBeId(name) && (await call("GET /accounts/{account}", { account: name }).catch(unlessUnknown))) return name;
   return (await call("GET /accounts", { name, domain, selfRegistered: "true" }).catch(unlessUnknown))?.account;
 }
 
 /**
- * `isCertain` means that the text is an ID, or a login name that is part of no other shown name.
+ * `isCertain` means that the text is an ID, or a login name or declared name that is part of no other shown name.
  * @template {keyof Items} Kind
  * @param {Kind} kind
  * @param {Values} values
  */
 async function lookUp(kind, values) {
-  const exact = await exactMatch(kind, values);
+  const exact = await (kind === "rooms" ? exactRoom(values) : exactAccount(values));
   if (exact === values.name) return { exact, isCertain: true, items: [] };
   try {
     const [items, next] = await matches(kind, values)();
@@ -126,9 +138,8 @@ export async function searchableList(kind, domain, row) {
       row,
       byName,
     );
-    const owner = exact
-      ? [element("div", "", "This is the login name of", linkTo(kind, await namedAccount(exact)))]
-      : [];
+    const [term, named] = kind === "rooms" ? ["declared name", namedRoom] : ["login name", namedAccount];
+    const owner = exact ? [element("div", "", `This is the ${term} of`, linkTo(kind, await named(exact)))] : [];
     if (own === searches) list.replaceChildren(...owner, found);
     return undefined;
   });

@@ -17,6 +17,8 @@ const CARDS_PER_PAGE = 10;
 const REPORTERS_PER_PAGE = 5;
 /** The number of reports that are loaded and grouped together. */
 const BATCH_SIZE = 1000;
+/** The sender of the backend's messages. No account has this ID. */
+const BACKEND = "|system";
 
 /** @param {Report} report */
 function subjectKey({ domain, account, accountDeleted, room, reporter, message }) {
@@ -165,7 +167,7 @@ async function messageState(group) {
  * @param {Report} report
  */
 async function accountState({ account, accountName, accountDeleted }) {
-  if (!account) return undefined;
+  if (!account || account === BACKEND) return undefined;
   const deleted = { id: account, name: accountName ?? account, exists: false, bannedUntil: undefined };
   if (accountDeleted) return deleted;
   const named = await namedAccount(account);
@@ -195,6 +197,7 @@ async function subjectCard(group) {
   const facts = element(
     "dl",
     "facts",
+    first.account === BACKEND ? fact("Author", "The backend", "Members may see it under an account's name.") : "",
     account ? fact(message ? "Author" : "Account", linkTo("accounts", account)) : "",
     ...earlierNames(
       "Name when reported",

@@ -1,17 +1,20 @@
 // One room and its members.
 
 /** @import { Named } from "./lists.js" */
-/** @import { Room, View } from "./types.d.ts" */
+/** @import { Room, RoomDetails, View } from "./types.d.ts" */
 import { call, permissions } from "./api.js";
 import { DURATIONS } from "./ban.js";
 import { action, domainFields } from "./dialogs.js";
-import { actions, badge, card, element, fact } from "./dom.js";
+import { actions, badge, card, element, fact, isolated } from "./dom.js";
 import { findAccount } from "./find.js";
-import { integer, time } from "./format.js";
+import { duration, integer, time } from "./format.js";
 import { linkTo, namedAccount, PAGE_SIZE, subjectOf, table } from "./lists.js";
 
 /** Changes that give an account access to messages need a higher role than their routes. */
 const mayGrantAccess = () => permissions()?.role === "admin";
+
+/** A declaration calls its room's managers moderators. @param {string | undefined} founder */
+const managerTitle = (founder) => (founder ? "Manager" : "Moderator");
 
 /** @param {Room} room */
 export const roomStatus = (room) =>
@@ -28,7 +31,7 @@ export const closeRoom = (room, subject) =>
     done: "The room is closed.",
   });
 
-/** @type {(room: Room, member: Named) => Record<string, Node | string>} */
+/** @type {(room: RoomDetails, member: Named) => Record<string, Node | string>} */
 function memberRow({ room, founder, managers }, member) {
   const [ids, subject] = [{ room, account: member.id }, subjectOf(member)];
   const mute = action("Mute", "PUT /rooms/{room}/muted/{account}", {
@@ -63,7 +66,7 @@ function memberRow({ room, founder, managers }, member) {
   const isRemovable = founder && member.id !== founder;
   return {
     Name: linkTo("accounts", member),
-    Role: member.id === founder ? "Owner" : managers?.includes(member.id) ? "Manager" : "Member",
+    Role: member.id === founder ? "Owner" : managers.includes(member.id) ? managerTitle(founder) : "Member",
     Actions: actions(mute, ...(isRemovable ? [mayGrantAccess() ? promote : "", remove, ban] : [])),
   };
 }
@@ -98,9 +101,55 @@ function roomActions({ room, topic = "", closed }) {
   );
 }
 
+/**
+ * Lists only what differs from a new room.
+ * @param {RoomDetails} room
+ */
+function settingFacts({ founder, announcement, historyHidden, slowModeSeconds, archived, revision }) {
+  const writers = founder ? "Only the owner and managers can send" : "Only moderators can send";
+  // JSON.parse rounds integers above 2^53.
+  const shownRevision = Number.isSafeInteger(revision) ? String(revision) : `About ${revision}`;
+  return [
+    announcement ? fact("Announcement mode", "On", writers) : "",
+    slowModeSeconds ? fact("Slow mode", duration(slowModeSeconds), "Between a member's messages") : "",
+    historyHidden ? fact("History", "Hidden", "Members read only what was sent during their membership") : "",
+    archived ? fact("Archived", "Yes") : "",
+    revision === undefined ? "" : fact("Revision", shownRevision),
+  ];
+}
+
+/**
+ * The pages of members have an arbitrary order, so a manager could be on any of them.
+ * @param {RoomDetails} room
+ */
+async function managerCards({ founder, managers }) {
+  if (managers.length === 0) return [];
+  /** @type {import("./lists.js").Load<Named>} */
+  const load = async (start = "0") => {
+    const end = Number(start) + PAGE_SIZE;
+    const page = await Promise.all(managers.slice(Number(start), end).map(namedAccount));
+    return [page, end < managers.length ? String(end) : null];
+  };
+  const list = await table("", load, (one) => ({ Name: linkTo("accounts", one) }));
+  return [card(`${managerTitle(founder)}s`, [], list)];
+}
+
+/** @type {(room: RoomDetails, declaredName?: string) => HTMLElement | ""} */
+function missingControlsNote(room, declaredName) {
+  if (room.founder) return "";
+  const reason =
+    declaredName && room.private
+      ? "Your backend declares this room, so add, remove and ban members there. Its next declaration can also undo a change of the room's name or status."
+      : "The console adds, removes and bans members in the owner's name, and this room has no owner.";
+  return element("p", "muted", reason);
+}
+
 /** @type {View} */
-export async function roomView({ id: room = "" }) {
-  const details = await call("GET /rooms/{room}", { room });
+export async function roomView({ id = "" }) {
+  const details = await call("GET /rooms/{room}", { room: id, names: true });
+  // The URL may hold `name:NAME` instead of the ID.
+  const { room } = details;
+  const [declaredName] = Object.values(details.roomNames ?? {});
   /** @type {(list: "members" | "banned") => import("./lists.js").Load<Named>} */
   const load = (list) => async (cursor) => {
     const { accounts, next } = await call(`GET /rooms/{room}/${list}`, { room, cursor, limit: PAGE_SIZE });
@@ -122,13 +171,16 @@ export async function roomView({ id: room = "" }) {
     "dl",
     "facts",
     fact("Room ID", room),
+    declaredName ? fact("Declared name", isolated(declaredName)) : "",
     fact("Members", integer(details.members)),
     fact("Created", time(details.createdUnixMillis)),
     fact("Status", roomStatus(details)),
+    ...settingFacts(details),
   );
   return [
-    card(details.topic || room, [], facts, roomActions(details)),
-    card("Members", mayAdd ? [add] : [], members),
+    card(details.topic || declaredName || room, [], facts, roomActions(details)),
+    ...(await managerCards(details)),
+    card("Members", mayAdd ? [add] : [], missingControlsNote(details, declaredName), members),
     card("Banned from the room", [], banned),
   ];
 }

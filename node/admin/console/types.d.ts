@@ -169,11 +169,21 @@ export interface Room {
   domain?: string;
   topic?: string;
   founder?: string;
-  managers?: string[];
   private: boolean;
   closed: boolean;
   members: number;
   createdUnixMillis: number;
+}
+
+export interface RoomDetails extends Room {
+  managers: string[];
+  historyHidden: boolean;
+  announcement: boolean;
+  slowModeSeconds?: number;
+  archived?: boolean;
+  revision?: number;
+  /** With `names=true`, the room's declared name by its ID. */
+  roomNames?: Record<string, string>;
 }
 
 export interface InvitationCode {
@@ -223,7 +233,7 @@ export interface ReportedFile {
 
 export type Page<Name extends string, Item> = Record<Name, Item[]> & { next?: string | null };
 
-/** Every route that the console calls, with its response. None reads a conversation. */
+/** Every route that the console calls, with its response. Only an account's export reads conversations. */
 export interface Routes {
   "GET /permissions": Permissions;
   "GET /cluster": Cluster;
@@ -234,6 +244,7 @@ export interface Routes {
   "POST /accounts": { account: string };
   "GET /accounts/{account}": AccountState;
   "DELETE /accounts/{account}": unknown;
+  "GET /accounts/{account}/export": { lines: string; next?: string };
   "GET /accounts/{account}/profile": {
     nickname?: string;
     name?: string;
@@ -264,7 +275,7 @@ export interface Routes {
   "DELETE /accounts/{account}/webhook": unknown;
   "GET /rooms": Page<"rooms", Room>;
   "POST /rooms": { room: string };
-  "GET /rooms/{room}": Room;
+  "GET /rooms/{room}": RoomDetails;
   "PATCH /rooms/{room}": unknown;
   "DELETE /rooms/{room}": unknown;
   "PATCH /rooms/{room}/settings": unknown;
