@@ -2,11 +2,13 @@
 
 use tim_core::feature::FeatureLevel;
 use tim_core::feature::upgrade::StoredLevel;
-use tim_store::{level, outbox};
+use tim_store::{level, outbox, peer};
 
 use super::*;
 
 on_every_engine!(rows_of_every_feature_level_are_read);
+
+const DIRECTORY_PEER: &str = "directory.example.org:443";
 
 fn fixtures() -> impl Iterator<Item = (FeatureLevel, PathBuf)> {
     let path = |level| folder("tests/suite/upgrade").join(format!("level-{level}.sql"));
@@ -60,6 +62,8 @@ async fn rows_of_every_feature_level_are_read(engine: Engine) {
         if level >= FeatureLevel(8) {
             provenance::is_as_filled(&database).await;
             crate::relocated::is_as_filled(&database).await;
+            let peers = peer::directory_peers(&database, EPOCH).await.unwrap();
+            assert_eq!(peers, [DIRECTORY_PEER]);
         }
         let events = outbox::waiting_events(&database, Recipient::Webhook, 100)
             .await
@@ -91,6 +95,9 @@ async fn fill_a_database_of_each_new_level() {
         derived_access::fill(&database).await;
         provenance::fill(&database).await;
         crate::relocated::write_each(&database).await;
+        peer::put_directory_peers(&database, EPOCH, &[DIRECTORY_PEER.to_owned()])
+            .await
+            .unwrap();
         fill(&database, schema).await;
         packed::fill(&fresh).await;
         let mut text = format!("-- schema {schema}\n");

@@ -60,3 +60,5 @@ CREATE TABLE IF NOT EXISTS tim_reaction (
     version BIGINT NOT NULL,
     PRIMARY KEY (slot, conversation, seq, pseudonym)
 ) ENGINE=InnoDB;
+
+CREATE TABLE IF NOT EXISTS tim_routing_table (slot INT NOT NULL, id BINARY(16) NOT NULL, sealed MEDIUMBLOB NOT NULL, version BIGINT NOT NULL, PRIMARY KEY (slot, id)) ENGINE=InnoDB;

@@ -61,3 +61,5 @@ CREATE TABLE IF NOT EXISTS tim_reaction (
     version BIGINT NOT NULL,
     PRIMARY KEY (slot, conversation, seq, pseudonym)
 );
+
+CREATE TABLE IF NOT EXISTS tim_routing_table (slot INTEGER NOT NULL, id BYTEA NOT NULL, sealed BYTEA NOT NULL, version BIGINT NOT NULL, PRIMARY KEY (slot, id));

@@ -61,3 +61,5 @@ CREATE TABLE IF NOT EXISTS tim_reaction (
     version BIGINT NOT NULL,
     PRIMARY KEY (slot, conversation, seq, pseudonym)
 ) WITHOUT ROWID;
+
+CREATE TABLE IF NOT EXISTS tim_routing_table (slot INT NOT NULL, id BLOB NOT NULL, sealed BLOB NOT NULL, version BIGINT NOT NULL, PRIMARY KEY (slot, id)) WITHOUT ROWID;
