@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::service::Service;
 use futures::future::join_all;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 use tim_core::conversation::{Entry, Refusal};
 use tim_core::id::{AccountId, Mid};
@@ -82,17 +83,22 @@ fn select(page: Vec<Entry>, account: &AccountId, since_ms: i64) -> (Vec<Mid>, Op
     (own.map(Entry::mid).collect(), next)
 }
 
-/// Returns the conversations from `first` on, in order: those that one step can visit, and the one at which
-/// the next would begin.
-fn conversations_of_step(list: &InboxList, first: [u8; 16]) -> Vec<ListedConversation> {
-    let mut ids = Vec::from_iter(list.ids().map(|id| id.0).filter(|id| *id >= first));
+/// Returns the IDs from `first` on that one step can visit, and the one at which the next would begin.
+fn ids_of_step(ids: impl Iterator<Item = [u8; 16]>, first: [u8; 16]) -> RangeInclusive<[u8; 16]> {
+    let mut ids = Vec::from_iter(ids.filter(|id| *id >= first));
     // Each conversation takes at least one page.
     let last = if ids.len() > STEP_PAGES {
         *ids.select_nth_unstable(STEP_PAGES).1
     } else {
         [u8::MAX; 16]
     };
-    let selected = list.select(&mut |key| (first..=last).contains(&key.conversation.0));
+    first..=last
+}
+
+/// Returns the conversations of [`ids_of_step`], in order.
+fn conversations_of_step(list: &InboxList, first: [u8; 16]) -> Vec<ListedConversation> {
+    let ids = ids_of_step(list.ids().map(|id| id.0), first);
+    let selected = list.select(&mut |key| ids.contains(&key.conversation.0));
     let mut conversations = Vec::from_iter(selected.into_iter().map(|(_, listed)| listed));
     conversations.sort_by_key(|listed| listed.conversation.0);
     conversations
@@ -182,5 +188,18 @@ impl Service {
             }
         }
         Ok(erased)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn step_includes_the_conversation_at_which_the_next_begins() {
+        let step = |first: u8| ids_of_step((0..120_u8).rev().map(|id| [id; 16]), [first; 16]);
+        assert_eq!(step(0), [0; 16]..=[50; 16]);
+        assert_eq!(step(69), [69; 16]..=[119; 16]);
+        assert_eq!(step(70), [70; 16]..=[u8::MAX; 16]);
     }
 }

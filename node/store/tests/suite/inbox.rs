@@ -162,6 +162,9 @@ async fn long_cached_list_reads_only_keys_and_missing_rows(engine: Engine) {
     };
     roster::list_classes(&database, &[class]).await.unwrap();
     assert_eq!(update(&database, &me, &mut list).await, for_one + 1);
+    // The count reads only keys, so it includes the device class.
+    let lengths = roster::list_lengths(&database, &[(me.clone(), EPOCH)]).await;
+    assert_eq!(lengths.unwrap(), [Ok(264)]);
 
     // These are too many to read by their keys.
     list_peers(&database, &me, 263..520).await;
