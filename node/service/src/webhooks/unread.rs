@@ -27,7 +27,7 @@ const SCANS_MAX: usize = 100;
 #[crate::boxed]
 pub(super) async fn events(runtime: &Runtime, message: &EventBody) -> Result<Vec<EventBody>, Report> {
     let databases: &Databases = &runtime.databases;
-    let (conversation, room, entry, accounts) = match message {
+    let (conversation, room, entry, mut accounts) = match message {
         EventBody::Message {
             conversation,
             to,
@@ -39,6 +39,8 @@ pub(super) async fn events(runtime: &Runtime, message: &EventBody) -> Result<Vec
         }
         _ => return Ok(Vec::new()),
     };
+    // The scans would omit these accounts too, but at the cost of reads.
+    accounts.retain(|account| *account != entry.sender && entry.notifies(account));
     let accounts = hosted(runtime, accounts).await?;
     let ids = Vec::from_iter(accounts.into_iter().map(|account| MemberStateId {
         conversation,

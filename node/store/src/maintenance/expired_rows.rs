@@ -16,8 +16,11 @@ use crate::sql::schema::{Column, Table};
 use crate::sql::statement::{Row, read_cell};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
-use crate::tables::outbox::PUSH_NOTICE;
+use crate::tables::outbox::{PUSH_NOTICE, REMINDER};
 use crate::tables::push::{IDLE_QUEUE, WAKE_QUEUES};
+
+/// Well above the longest `webhooks.unread_after_seconds`, which is one day.
+const REMINDER_LIFETIME_MS: i64 = 7 * 86_400_000;
 
 /// One kind of expired rows.
 struct Rule {
@@ -58,7 +61,7 @@ impl Rule {
 }
 
 /// A stored [`Position`] has an index into this list, so rules are only appended.
-static RULES: [Rule; 8] = [
+static RULES: [Rule; 9] = [
     Rule::new(&TOKEN, "expires_ms", &["slot", "token"]),
     Rule::new(&ACCOUNT_BLOCK, "until_ms", &["slot", "account"]),
     Rule::new(&REPORT, "expires_ms", &["expires_ms", "slot", "report"]),
@@ -86,6 +89,17 @@ static RULES: [Rule; 8] = [
         ..Rule::new(&OUTBOX, "made_ns", &["made_ns", "event"])
     },
     Rule::new(&EXPIRING_RECORD, "expires_ms", &["slot", "record", "kind"]),
+    // What is left after `message.unread` was turned off.
+    Rule {
+        queues: Some(("target", REMINDER, REMINDER)),
+        condition: Some("sent = 0"),
+        cutoff: |now_ms| {
+            now_ms
+                .saturating_sub(REMINDER_LIFETIME_MS)
+                .saturating_mul(1_000_000)
+        },
+        ..Rule::new(&OUTBOX, "made_ns", &["made_ns", "event"])
+    },
 ];
 
 /// Where a scan continues. The default is its start.

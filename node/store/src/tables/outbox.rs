@@ -46,6 +46,8 @@ pub const MAX_EVENTS_READ: u32 = 1_000;
 pub const DROPPED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// The `target` of push notices, which share the table with the events.
 pub(crate) const PUSH_NOTICE: i16 = 4;
+/// The `target` of [`Recipient::Reminders`].
+pub(crate) const REMINDER: i16 = 6;
 
 impl MessageChanges {
     fn include(self, change: MessageChange) -> bool {
@@ -163,7 +165,7 @@ impl Recipient {
             Self::LoginStates => 2,
             // 3 is `ONLINE_MARKER`, and 4 is `PUSH_NOTICE`.
             Self::Router => 5,
-            Self::Reminders => 6,
+            Self::Reminders => REMINDER.into(),
             Self::Tenant(queue) => queue.into(),
         }
     }

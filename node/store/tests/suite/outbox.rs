@@ -129,6 +129,22 @@ async fn moved_event_has_one_copy_per_recipient(engine: Engine) {
     }
 }
 
+async fn only_reminders_expire_unsent(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let database = fresh.node().await;
+    put(&database, &["alice"], true, NOW_NS).await;
+    let events = outbox::waiting_events(&database, Recipient::Webhook, 10)
+        .await
+        .unwrap();
+    let copies = [Recipient::Router, Recipient::Reminders].map(|to| (events[0].clone(), to));
+    outbox::move_events(&database, &events, &copies).await.unwrap();
+    let after_days = |days: i64| NOW_NS / 1_000_000 + days * 86_400_000;
+    assert_eq!(expire(&database, after_days(6)).await, 0);
+    assert_eq!(expire(&database, after_days(8)).await, 1);
+    let left = outbox::count_waiting_events(&database, Recipient::Reminders, 10);
+    assert_eq!(left.await.unwrap(), 0);
+}
+
 async fn events_are_off_by_default(engine: Engine) {
     let fresh = Fresh::new(engine).await;
     let database = announcing(&fresh).await;
@@ -311,6 +327,7 @@ async fn older_database_gets_the_outbox(engine: Engine) {
 on_every_engine!(
     every_message_leaves_one_event_until_it_is_removed,
     events_are_off_by_default,
+    only_reminders_expire_unsent,
     moved_event_has_one_copy_per_recipient,
     room_messages_and_changes_add_events,
     presence_events_are_queued_per_recipient,

@@ -216,15 +216,41 @@ async fn account_deletion_is_reported_again_only_when_it_erases_more() {
     );
 }
 
+/// Posts in a room that shrinks to the limit of 100 members. Returns the account, room and `mid` of the only
+/// message that must cause a reminder.
+#[tim_macros::boxed]
+async fn post_around_the_member_limit(it: &Administered) -> Value {
+    let profiles = (0..=100).map(|number| (format!("u{number}"), json!({})));
+    let accounts = json!({"accounts": Value::Object(profiles.collect())});
+    it.must("PUT", "/accounts", accounts).await;
+    let members = Vec::from_iter((0..=100).map(|number| format!("name:u{number}")));
+    let (room, messages) = ("/rooms/name:large", "/rooms/name:large/messages");
+    let declared = it.must("PUT", room, json!({"members": members})).await;
+    let for_one = |id: usize| json!({"id": id, "text": "private", "visibleTo": [members[id]]});
+    it.must("POST", messages, for_one(3)).await;
+
+    it.must("PUT", room, json!({"members": members[1..]})).await;
+    let silent = json!({"id": 9, "text": "silent", "silent": true});
+    it.must("POST", messages, silent).await;
+    // Its reader is removed before it is due.
+    it.must("POST", messages, for_one(1)).await;
+    let sent = it.must("POST", messages, for_one(2)).await;
+    it.must("PUT", room, json!({"members": members[2..]})).await;
+    let reader = it.must("PUT", "/accounts/name:u2", json!({})).await;
+    json!([reader["account"], declared["room"], sent["message"]["number"]])
+}
+
 #[tim_macros::scenario]
-async fn first_unread_message_is_reported_despite_a_crash() {
+async fn first_unread_message_is_reported_despite_a_failover() {
     let receiver = Receiver::start().await;
     let events = "events = [\"message.sent\", \"message.unread\"]\nunread_after_seconds = 20";
-    let mut cluster = prepare(1, &receiver, events);
-    cluster.run_all().await;
-    let (mut alice, bob, [alice_id, bob_id]) = friends(&cluster, [0, 0]).await;
+    let cluster = prepare(3, &receiver, events);
+    let webhooks = cluster.extra.clone();
+    let mut it = Administered::start_on(cluster, &webhooks).await;
+    let (mut alice, bob, [alice_id, bob_id]) = friends(&it.cluster, [0, 0]).await;
     bob.close().await;
-    let mut bob = Raw::online(cluster.port(0), "bob", None, Encoding::Json).await;
+    let mut bob = Raw::online(it.cluster.port(0), "bob", None, Encoding::Json).await;
+    let private = post_around_the_member_limit(&it).await;
 
     let read = alice.send_text(&bob_id, "read in time").await.mid;
     let request = TimRequest {
@@ -249,10 +275,11 @@ async fn first_unread_message_is_reported_despite_a_crash() {
     let answer = bob.send_text_in(&room, "the answer").await.mid;
 
     receiver
-        .until("the messages", |it| of_type(it, "message.sent").len() >= 7)
+        .until("the messages", |it| of_type(it, "message.sent").len() >= 11)
         .await;
     assert!(of_type(&receiver, "message.unread").is_empty());
-    cluster.restart(0).await;
+    it.cluster.kill(0);
+    it.cluster.kill(1);
     let reminded = |it: &Receiver| -> BTreeSet<String> {
         let summary = |event: &Value| {
             let message = &event["message"];
@@ -261,11 +288,15 @@ async fn first_unread_message_is_reported_despite_a_crash() {
         of_type(it, "message.unread").iter().map(summary).collect()
     };
     receiver
-        .until("the reminders", |it| reminded(it).len() >= 2)
+        .until("the reminders", |it| reminded(it).len() >= 3)
         .await;
     // A wrong event could come from the other database's queue.
-    cluster.advance(Duration::from_secs(3)).await;
-    let expected = [json!([bob_id, null, first]), json!([alice_id, room, answer])];
+    it.cluster.advance(Duration::from_secs(3)).await;
+    let expected = [
+        json!([bob_id, null, first]),
+        json!([alice_id, room, answer]),
+        private,
+    ];
     assert_eq!(
         reminded(&receiver),
         BTreeSet::from(expected.map(|event| event.to_string()))
