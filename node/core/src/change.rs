@@ -172,6 +172,7 @@ mod tests {
             body: bytes::Bytes::new(),
             replicated: None,
             federated: None,
+            claim: None,
         }
     }
 

@@ -331,6 +331,7 @@ impl Header {
             body,
             replicated: Some(Arc::new(Replicated::Event(header))),
             federated: None,
+            claim: None,
         }
     }
 }

@@ -179,6 +179,7 @@ pub fn restatement(
         replicated: None,
         key_epoch: None,
         federated: Some(Federated::local(scope, record, Some(what))),
+        claim: None,
     }
 }
 

@@ -40,6 +40,7 @@ impl Draft {
             body,
             replicated: None,
             federated: None,
+            claim: None,
         };
         Self {
             submission,

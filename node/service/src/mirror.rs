@@ -138,16 +138,8 @@ pub(crate) async fn declare(
     let mut submission = of_system(room, RoomOperation::Modify, AccountId::system(), sealed);
     // Other data centres lock the settings by this mark.
     submission.key = submission.key.by_administrator();
-    submit(runtime, claimed(submission, claim)).await
-}
-
-/// See [`Submission::claim`].
-fn claimed(mut submission: Submission, claim: Option<ContentHash>) -> Submission {
-    if let Some(claim) = claim {
-        submission.vouched = true;
-        submission.content_hash = claim;
-    }
-    submission
+    submission.claim = claim;
+    submit(runtime, submission).await
 }
 
 /// Adds the room to the accounts' conversation lists, which are supersets and so are written first. Returns
@@ -173,7 +165,10 @@ async fn each(
     accounts: Vec<AccountId>,
 ) -> Result<Answers, Error> {
     let changes = accounts.into_iter().map(|account| async move {
-        let submission = claimed(membership(room, operation, account.clone()), claim);
+        let submission = Submission {
+            claim,
+            ..membership(room, operation, account.clone())
+        };
         (account, submit(runtime, submission).await)
     });
     let mut results = futures::stream::iter(changes).buffer_unordered(AT_ONCE);
@@ -240,6 +235,7 @@ fn of_system(
         body,
         replicated: None,
         federated: None,
+        claim: None,
     }
 }
 

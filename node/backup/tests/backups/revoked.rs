@@ -37,6 +37,7 @@ async fn commit(site: &Site, store: &Store, number: u8, operation: Operation) {
         replicated: None,
         key_epoch: None,
         federated: None,
+        claim: None,
     };
     let batches = [ConversationBatch {
         conversation,

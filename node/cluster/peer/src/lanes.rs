@@ -59,6 +59,10 @@ fn to_submit(stamp: &LaneStamp, submission: &Submission) -> peer::Submit {
         vouched: submission.vouched,
         key_epoch: submission.key_epoch,
         federated: submission.federated.clone().unwrap_or_default(),
+        claim: submission
+            .claim
+            .map(|claim| to_bytes(claim.0))
+            .unwrap_or_default(),
         replicated: submission
             .replicated
             .as_deref()
@@ -208,6 +212,10 @@ fn submission(lane: LaneId, submit: peer::Submit) -> Option<Submission> {
         key_epoch: submit.key_epoch,
         body: submit.body,
         federated: Some(submit.federated).filter(|encoded| !encoded.is_empty()),
+        claim: match submit.claim.as_ref() {
+            [] => None,
+            _ => Some(ContentHash(bytes16(&submit.claim)?)),
+        },
         replicated: match submit.replicated.as_ref() {
             [] => None,
             encoded => Some(Arc::new(Replicated::decode(encoded).ok()?)),

@@ -54,6 +54,7 @@ fn sample(client_id: Option<i64>) -> Submission {
         body: Bytes::from_static(b"body"),
         replicated: None,
         federated: client_id.map(|_| Bytes::from_static(b"federated")),
+        claim: None,
     }
 }
 
@@ -125,6 +126,7 @@ fn every_operation_round_trips() {
             operation,
             vouched: true,
             key_epoch: Some(7),
+            claim: Some(ContentHash([3; 16])),
             ..sample(None)
         };
         let stamp = LaneStamp {

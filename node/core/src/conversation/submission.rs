@@ -111,8 +111,7 @@ pub struct Submission {
     /// Whether the session's node has pre-authorised it: by a shared room, by a messaging policy, or because
     /// the message to be burnt was sent within a room. This replaces friendship but does not override a
     /// block. An account's conversation with itself always needs it. On a block or its removal, it means that
-    /// the peer is not notified. On leaving a room, it also lifts the sender's block of that room. On the
-    /// system's change of a declared room's members or moderators, see [`Self::claim`].
+    /// the peer is not notified. On leaving a room, it also lifts the sender's block of that room.
     pub vouched: bool,
     /// The content to store. It is opaque to this crate, unless it creates or changes a room.
     pub body: Bytes,
@@ -123,16 +122,12 @@ pub struct Submission {
     /// Set in a conversation between addresses: an encoded `tim_federation::Federated`, which the commit
     /// needs to sign or admit the event.
     pub federated: Option<Bytes>,
+    /// The [claim](super::Redeclaration::claim) of the declaration that a change of a room's members or
+    /// moderators belongs to.
+    pub claim: Option<ContentHash>,
 }
 
 impl Submission {
-    /// Returns the [claim](super::Redeclaration::claim) of the declaration that a change of members or
-    /// moderators belongs to. Such a change has no client ID, so it needs no other content hash.
-    #[must_use]
-    pub fn claim(&self) -> Option<ContentHash> {
-        (self.vouched && self.sender == AccountId::system()).then_some(self.content_hash)
-    }
-
     /// Returns whether it also repeats a message that has its client ID and [`ContentHash::ANY`].
     #[must_use]
     pub fn repeats_any_content(&self) -> bool {

@@ -126,6 +126,7 @@ impl Rig {
                 body: bytes::Bytes::new(),
                 replicated: None,
                 federated: None,
+                claim: None,
             };
             self.post(0, Input::Submit(SENDER, submission));
         }

@@ -38,6 +38,7 @@ fn submission(peer: &str, number: u8) -> Arc<Submission> {
         body: Bytes::new(),
         replicated: None,
         federated: None,
+        claim: None,
     })
 }
 

@@ -26,6 +26,7 @@ fn submission(number: u8) -> Submission {
         body: Bytes::new(),
         replicated: None,
         federated: None,
+        claim: None,
     }
 }
 

@@ -76,6 +76,7 @@ impl Room {
             body,
             replicated: None,
             federated: None,
+            claim: None,
         }
     }
 

@@ -321,6 +321,7 @@ pub(crate) fn submission(
         body: Bytes::copy_from_slice(text),
         replicated: None,
         federated: None,
+        claim: None,
     }
 }
 

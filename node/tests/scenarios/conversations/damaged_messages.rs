@@ -64,6 +64,7 @@ async fn store(cluster: &TestCluster, [from, to]: &[AccountId; 2], texts: &[&str
             body: found_later(&body),
             replicated: None,
             federated: None,
+            claim: None,
         })
     });
     let batch = ConversationBatch {

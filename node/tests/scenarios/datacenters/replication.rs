@@ -450,6 +450,7 @@ async fn store(deployment: &Deployment, conversations: &[(ConversationId, [Accou
             body: body.clone(),
             replicated: None,
             federated: None,
+            claim: None,
         };
         let batch = ConversationBatch {
             conversation: *conversation,

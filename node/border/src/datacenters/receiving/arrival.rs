@@ -161,6 +161,7 @@ mod tests {
             body: Bytes::from_static(b"text"),
             replicated: Some(Arc::new(Replicated::Event(header))),
             federated: None,
+            claim: None,
         }
     }
 

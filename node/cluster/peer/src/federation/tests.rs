@@ -52,6 +52,7 @@ fn originated(operation: Operation, message: TimMessage) -> Result<Bytes, Refusa
         body: Envelope::seal(message, &from, Some(Tid::of(BOB.to_string())), None).0,
         replicated: None,
         federated: None,
+        claim: None,
     };
     originate(&mut submission, &alice, None).map(|()| submission.body)
 }

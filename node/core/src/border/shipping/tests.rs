@@ -86,6 +86,7 @@ impl Log {
             body: Bytes::from_static(BODY),
             replicated: Some(Arc::new(Replicated::Event(header))),
             federated: None,
+            claim: None,
         };
         LogEvent {
             seq: Seq(seq),

@@ -25,6 +25,7 @@ fn submission(from: &str, to: &str, number: u8, operation: Operation) -> Submiss
         body: Bytes::from(vec![number]),
         replicated: None,
         federated: None,
+        claim: None,
     }
 }
 

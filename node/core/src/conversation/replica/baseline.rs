@@ -79,6 +79,7 @@ impl Baseline {
             body: Bytes::new(),
             replicated: Some(Arc::new(Replicated::Baseline(self))),
             federated: None,
+            claim: None,
         }
     }
 }

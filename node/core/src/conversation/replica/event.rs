@@ -186,6 +186,7 @@ impl Submission {
             body,
             replicated: Some(Arc::new(replicated)),
             federated: None,
+            claim: None,
         })
     }
 }
@@ -246,6 +247,7 @@ impl EventRecord {
             body: entry.body.clone(),
             replicated: Some(Arc::new(Replicated::Event(header))),
             federated: None,
+            claim: None,
         }
     }
 }

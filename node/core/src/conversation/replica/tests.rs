@@ -190,6 +190,7 @@ fn submission(number: u8, sender: &str, peer: &str, operation: Operation) -> Sub
         body: Bytes::from_static(b"hi"),
         replicated: None,
         federated: None,
+        claim: None,
     }
 }
 

@@ -46,7 +46,7 @@ impl RoomRequest<'_> {
         match write {
             Write::Part(..) => is_any(&[Join, JoinByLink, Invite, Ban, Block]),
             // A declaration must not lift a concurrent ban.
-            Write::Banned(..) if self.submission.claim().is_some() => false,
+            Write::Banned(..) if self.submission.claim.is_some() => false,
             Write::Banned(..) => {
                 is_any(&[Ban, Admit]) || (is_any(&[Pull, Invite]) && self.sender_rank() >= Rank::Manager)
             }

@@ -90,17 +90,16 @@ impl World {
             sender_class: DeviceClass(1),
             operation: Operation::Room(operation),
             client_id: None,
-            content_hash: self.claim.unwrap_or_else(|| {
-                ContentHash(std::array::from_fn(|place| {
-                    body.get(place).copied().unwrap_or_default()
-                }))
-            }),
+            content_hash: ContentHash(std::array::from_fn(|place| {
+                body.get(place).copied().unwrap_or_default()
+            })),
             attempt: 1,
-            vouched: self.claim.is_some(),
+            vouched: false,
             key_epoch: self.key_epoch,
             body,
             replicated: None,
             federated: None,
+            claim: self.claim,
         };
         let known: Vec<KnownEntry> = self
             .entries

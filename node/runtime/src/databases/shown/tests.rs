@@ -84,6 +84,7 @@ impl Room {
                 body: body.clone(),
                 replicated: None,
                 federated: None,
+                claim: None,
             }));
         }
         let batch = ConversationBatch {

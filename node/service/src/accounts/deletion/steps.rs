@@ -183,6 +183,7 @@ async fn submit_as_system(
         body,
         replicated: None,
         federated: None,
+        claim: None,
     };
     match runtime.engine.tell(submission).await {
         Some(Outcome::Stored { .. } | Outcome::Refused(Refusal::NoSuchRoom | Refusal::Cancelled)) => Ok(()),

@@ -77,6 +77,7 @@ impl<'a> Request<'a> {
             body: Bytes::copy_from_slice(body),
             replicated: None,
             federated: None,
+            claim: None,
         };
         mark_local(&mut submission, self.chat.scope(self.sender.address), self.sender).unwrap();
         submission

@@ -53,6 +53,7 @@ impl Room {
             body,
             replicated: None,
             federated: None,
+            claim: None,
         }
     }
 

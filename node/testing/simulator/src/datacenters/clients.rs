@@ -127,6 +127,7 @@ impl World {
             body: Bytes::copy_from_slice(&id.to_be_bytes()),
             replicated: None,
             federated: None,
+            claim: None,
         }
     }
 

@@ -178,6 +178,7 @@ impl World {
             body: request.body.clone(),
             replicated: None,
             federated: None,
+            claim: None,
             key_epoch: Some(replica.log.state.key_epoch),
         };
         let record = self.clusters[host].records.get(&request.sender)?;

@@ -192,6 +192,7 @@ impl World {
             body: Bytes::copy_from_slice(&said.tag.to_be_bytes()),
             replicated: None,
             federated: None,
+            claim: None,
         };
         self.nodes[node].tags.insert(key, (said.tag, session));
         self.post(node, Input::Submit(session, submission));

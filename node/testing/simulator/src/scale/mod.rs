@@ -237,6 +237,7 @@ impl Cluster {
             body: Bytes::new(),
             replicated: None,
             federated: None,
+            claim: None,
         };
         self.work.messages += 1;
         self.post(

@@ -68,7 +68,7 @@ impl Operation<'_> {
         if let Some(given) = Redeclaration::from_body(&submission.body) {
             return self.redeclare(&given);
         }
-        if let (Some(managers), Some(claim)) = (&change.managers, submission.claim()) {
+        if let (Some(managers), Some(claim)) = (&change.managers, submission.claim) {
             return self.set_moderators(managers.clone(), claim);
         }
         let mut room = self.room.clone();
