@@ -123,7 +123,8 @@ impl Service {
         };
         let mut applied = Applied::default();
         let mut is_changed = unless_superseded(modified, &mut applied)?;
-        if let Some(members) = wanted.members.as_ref().filter(|_| !applied.is_superseded) {
+        let is_accepted = !applied.is_superseded;
+        if let Some(members) = wanted.members.as_ref().filter(|_| is_accepted) {
             // The claim is stored, so no different declaration changes the members after this read.
             let databases = &self.runtime.databases;
             let present = databases.stored_room_accounts(&id, &[Standing::MEMBER]).await?;
@@ -132,7 +133,8 @@ impl Service {
             applied = mirror::change_claimed_members(&self.runtime, &id, difference, claim).await?;
             is_changed |= applied.changed != Difference::default();
         }
-        if let Some(mut moderators) = wanted.moderators.filter(|_| !applied.is_superseded) {
+        // A later declaration may have listed only members, and so left the moderators to this one.
+        if let Some(mut moderators) = wanted.moderators.filter(|_| is_accepted) {
             moderators.retain(|moderator| !applied.banned.contains(moderator));
             let claim = wanted.fields.moderators_claim;
             let appointed = self.set_moderators(&id, moderators, claim).await;

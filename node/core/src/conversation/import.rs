@@ -151,7 +151,9 @@ pub enum Obstacle {
     Replicated,
     #[error("the external user database defines this room's members (accounts.database); change them there")]
     Mirror,
-    #[error("role: a declared room has only the roles `member`, `manager`, `banned` and `none`")]
+    #[error(
+        "role: a declared room has only `member` and `none`, and from feature level 8 `manager` and `banned`"
+    )]
     Declared,
     #[error("the room is full; raise limits.room_members_max")]
     RoomFull,
@@ -228,6 +230,8 @@ pub struct Rules {
     pub room: Limits,
     /// Whether the store counts reactions, instead of listing them all in one row.
     pub counts_reactions: bool,
+    /// Whether every home knows the moderators and bans of declared rooms.
+    pub moderates_declared_rooms: bool,
 }
 
 impl Rules {

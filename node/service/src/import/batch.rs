@@ -578,6 +578,7 @@ impl<'a> Batch<'a> {
             direct: limits(retention.direct),
             room: limits(retention.room),
             counts_reactions: level >= ReactionCounts::LEVEL,
+            moderates_declared_rooms: level >= Redeclaration::LEVEL,
         }
     }
 }

@@ -653,11 +653,28 @@ async fn webhooks_and_the_send_hook_carry_the_names() {
         .await;
     let for_bot = first_at("/bot", "events");
     assert_eq!(name(&for_bot, "accountNames", &for_bot["message"]["from"]), "bob");
+    // Only the second and the third modify the room.
+    for declaration in [
+        json!({"revision": 1, "members": ["name:alice"]}),
+        json!({"moderators": ["name:alice"]}),
+        json!({"slowModeSeconds": 5}),
+        json!({"moderators": ["name:alice"], "slowModeSeconds": 5, "extendChanges": {"absent": null}}),
+    ] {
+        api(&it, "PUT", "/rooms/name:order", declaration, 200).await;
+    }
     api(&it, "DELETE", "/rooms/name:order?removeMembers=true", NULL, 204).await;
+    let modifications = || -> BTreeSet<String> {
+        let events = receiver.events().into_iter();
+        let modified = events.filter(|event| event["change"] == "modified");
+        modified.map(|event| event["id"].to_string()).collect()
+    };
     receiver
-        .until("the end", |_| find("change", "cancelled").is_some())
+        .until("the end", |_| {
+            find("change", "cancelled").is_some() && modifications().len() >= 2
+        })
         .await;
-    for change in ["created", "joined", "left", "cancelled"] {
+    assert_eq!(modifications().len(), 2);
+    for change in ["created", "joined", "modified", "left", "cancelled"] {
         let event = find("change", change).unwrap();
         assert_eq!(name(&event, "roomNames", &event["room"]), "order", "{change}");
     }
@@ -733,7 +750,14 @@ async fn export_moves_declarations_to_a_cluster_with_another_storage_key() {
     let it = backend::start(1, tenants).await;
     let copy = backend::start(1, tenants).await;
     let names = set(&["alice", "bob"]);
-    let room = json!({"topic": "Order", "members": members(&names)});
+    let room = json!({
+        "topic": "Order",
+        "members": members(&names),
+        "moderators": ["name:alice"],
+        "revision": 7,
+        "slowModeSeconds": 5,
+        "archived": true,
+    });
     let declarations = [
         ("/accounts?domain=shop", batch(&names)),
         ("/rooms/name:order?domain=shop", room),
@@ -764,6 +788,10 @@ async fn export_moves_declarations_to_a_cluster_with_another_storage_key() {
         .must("GET", "/rooms/name:order/members?domain=shop", NULL)
         .await;
     assert_eq!(names_in(&listed, "accounts"), names);
+    let found = copy.must("GET", "/rooms/name:order?domain=shop", NULL).await;
+    assert_eq!(names_in(&found, "managers"), set(&["alice"]));
+    let fields = ["revision", "slowModeSeconds", "archived", "closed"].map(|field| &found[field]);
+    assert_eq!(json!(fields), json!([7, 5, true, false]));
     let history = copy
         .must("GET", "/rooms/name:order/history?domain=shop", NULL)
         .await;

@@ -236,8 +236,12 @@ impl Decider {
         }
         let joins = wanted.standing.is_member() && !present.standing.is_member();
         let is_declared = room.declaration().is_some();
-        // An account's own side of the relation is set only together with the room's.
-        let is_declarable = wanted.standing.is_member() || wanted.standing.account == Relation::None;
+        let is_declarable = if self.rules.moderates_declared_rooms && room.private {
+            // An account's own side of the relation is set only together with the room's.
+            wanted.standing.is_member() || wanted.standing.account == Relation::None
+        } else {
+            !wanted.is_manager && [Standing::MEMBER, Standing::default()].contains(&wanted.standing)
+        };
         let verdict = match self.found.obstacle {
             Some(obstacle) => Verdict::Refused(obstacle),
             None if is_declared && !is_declarable => Verdict::Refused(Obstacle::Declared),

@@ -177,11 +177,12 @@ impl Redeclaration {
     pub fn changed_profile(&self, before: &RoomProfile) -> RoomProfile {
         let mut profile = before.changed_by(&self.profile);
         for (key, value) in &self.extend_changes {
-            let extend = profile.extend.get_or_insert_default();
-            match value {
-                Some(value) => extend.insert(key.clone(), value.clone()),
-                None => extend.remove(key),
-            };
+            if let Some(value) = value {
+                let extend = profile.extend.get_or_insert_default();
+                extend.insert(key.clone(), value.clone());
+            } else if let Some(extend) = &mut profile.extend {
+                extend.remove(key);
+            }
         }
         let old = DeclaredState::of(before);
         let state = DeclaredState {
