@@ -224,7 +224,8 @@ async fn post_around_the_member_limit(it: &Administered) -> Value {
     let accounts = json!({"accounts": Value::Object(profiles.collect())});
     it.must("PUT", "/accounts", accounts).await;
     let members = Vec::from_iter((0..=100).map(|number| format!("name:u{number}")));
-    let (room, messages) = ("/rooms/name:large", "/rooms/name:large/messages");
+    let room = "/rooms/name:large";
+    let messages = "/rooms/name:large/messages";
     let declared = it.must("PUT", room, json!({"members": members})).await;
     let for_one = |id: usize| json!({"id": id, "text": "private", "visibleTo": [members[id]]});
     it.must("POST", messages, for_one(3)).await;
