@@ -16,6 +16,7 @@ const ROUTES: [(&str, &[&str]); 20] = [
             "PUT /accounts/{account}/block",
             "DELETE /accounts/{account}/block",
             "GET /accounts/{account}/export",
+            "GET /tenants/export/file",
             "DELETE /accounts/{account}",
         ],
     ),

@@ -13,6 +13,7 @@ pub mod demo;
 pub mod down;
 pub mod expand;
 pub mod explain;
+mod export_directory;
 pub mod help;
 pub mod invitations;
 pub mod layout;

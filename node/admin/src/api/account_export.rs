@@ -27,7 +27,7 @@ pub(super) struct AccountExport {
     next: Option<String>,
 }
 
-/// Exports a page of an account's profile, devices, relations and sent content.
+/// Exports a page of an account's profile, devices, relations, reports and sent content.
 ///
 /// It includes the rooms that the account has left. The audit log records every page.
 #[utoipa::path(get, path = "/api/v1/accounts/{account}/export", tag = "accounts",

@@ -243,7 +243,10 @@ export class Client extends Management {
     return (await keys.run<unknown[]>("privateContacts")).length > 0;
   }
 
-  /** Yields the lines of an export: the profile, contacts, rooms and all messages, decrypted. `name` is the login name. */
+  /**
+   * Yields the lines of an export: the profile, contacts, rooms and all messages, decrypted. `name` is the login name.
+   * Rooms that the account has left need an administrator's export.
+   */
   exportAccount(name?: string): AsyncGenerator<string> {
     return exportLines(this, name, this.e2ee?.keys);
   }

@@ -15,6 +15,8 @@ forward! {
     pub fn file_report(report: &AbuseReport, terms: Terms) -> Filing
         => report::file, write(report.reporter.as_bytes());
     pub fn find_report(id: ReportId, now_ms: i64) -> Option<Filed> => report::find, read_slot(id.slot());
+    pub fn reports_by(reporter: &AccountId, after: Option<ReportId>, limit: usize, now_ms: i64) -> Vec<Filed>
+        => report::filed_by, read(reporter.as_bytes());
     pub fn resolve_report(id: ReportId, resolution: &Resolution, if_resolved: IfResolved) -> Option<Filed>
         => report::resolve, write_slot(id.slot());
     fn reports_in_range(from: Slot, query: &Query) -> (Vec<Listed>, Slot)

@@ -10,14 +10,18 @@ use crate::access::entitled_in_direct;
 use crate::accounts::deletion::own_conversations;
 use crate::accounts::device_lists;
 use crate::error::Error;
+use crate::messenger::recent_messages::conversations_of_step;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use tim_core::conversation::{Entry, EntryKind, SentMessages};
+use tim_core::conversation::{Entry, EntryKind, SentMessages, Windows};
 use tim_core::id::{AccountId, ConversationId, Seq};
+use tim_node_runtime::clock;
 use tim_store::Listed;
+use tim_store::history::OwnRows;
+use tim_store::report::{Position, Query, ReportId};
 
 /// A page visits at most this many conversations, and reads at most this many pieces of their logs.
 const CONVERSATIONS_MAX: usize = 200;
@@ -25,13 +29,27 @@ const READS_MAX: usize = 200;
 /// It also ends once it has read this much, because most of a room's log may belong to others.
 const READ_BYTES_MAX: usize = 4 << 20;
 const READ_ENTRIES_MAX: usize = 10_000;
+/// A page has at most this many reports of each of the two kinds.
+const REPORTS_MAX: usize = 200;
 
-/// A page's `next`. It only selects among the account's own conversations, so it needs no signature.
+/// Where an export continues. The steps follow each other in this order.
+#[derive(Serialize, Deserialize)]
+enum Step {
+    /// The account's own reports.
+    Reports { after: Option<ReportId> },
+    /// The resolved reports about it.
+    Accusations { after: Option<String> },
+    Conversations {
+        first: ConversationId,
+        /// The last entry that has been read, once the conversation has its record.
+        after: Option<u64>,
+    },
+}
+
+/// A page's `next`. It only selects among the account's own data, so it needs no signature.
 #[derive(Serialize, Deserialize)]
 struct Place {
-    conversation: ConversationId,
-    /// The last entry that has been read, once the conversation has its record.
-    after: Option<u64>,
+    step: Step,
     /// The number of lines in the earlier pages.
     records: u64,
 }
@@ -70,13 +88,12 @@ impl Page {
             || self.read_entries >= READ_ENTRIES_MAX
     }
 
-    fn stop_at(self, conversation: ConversationId, after: Option<u64>) -> ExportPage {
+    fn stop_at(self, step: Step) -> ExportPage {
         let place = Place {
-            conversation,
-            after,
+            step,
             records: self.records,
         };
-        // Numbers always serialise.
+        // Numbers and strings always serialise.
         let next = URL_SAFE_NO_PAD.encode(serde_json::to_vec(&place).unwrap_or_default());
         ExportPage {
             lines: self.lines,
@@ -108,6 +125,32 @@ fn is_exported(entry: &Entry, account: &AccountId, what: &Listed) -> bool {
             .is_some()
 }
 
+/// Returns whether a room's entry is older than both the account and its membership, so that its sender was
+/// an earlier owner of the ID. Neither test suffices alone: imported messages are older than their author,
+/// and a member's oldest windows are dropped.
+fn predates(windows: Option<&Windows>, created_ns: Option<i64>, (seq, sent_ns): (Seq, i64)) -> bool {
+    let joined = windows.and_then(|windows| windows.as_slice().first());
+    joined.is_none_or(|first| seq <= first.after) && created_ns.is_none_or(|created_ns| sent_ns < created_ns)
+}
+
+/// Returns whether an entry remains from a deleted account that had the same ID.
+fn is_of_earlier_owner(
+    entry: &Entry,
+    (account, created_ns): (&AccountId, Option<i64>),
+    what: &Listed,
+    own: &OwnRows,
+) -> bool {
+    match what {
+        Listed::Direct(_) => !entitled_in_direct(own.member.as_ref()).shows(entry),
+        Listed::Room(_) => {
+            // No deletion keeps a notice, and the account's own request to join precedes its membership.
+            let can_be_kept = entry.without_account(account, SentMessages::Kept, true).is_none();
+            let windows = own.member.as_ref().map(|row| &row.windows);
+            can_be_kept && predates(windows, created_ns, (entry.seq, entry.timestamp_ns))
+        }
+    }
+}
+
 impl Service {
     /// Returns a page of an account's export. `after` is the `next` of the previous page.
     #[crate::boxed]
@@ -119,41 +162,116 @@ impl Service {
         let place = after.map(Place::decode).transpose()?;
         self.accounts.refuse_address(account, "exporting the account")?;
         self.accounts.require(account).await?;
-        let mut page = Page::default();
-        match &place {
-            Some(place) => page.records = place.records,
-            None => self.add_account(&mut page, account).await?,
-        }
-
         let databases = &self.runtime.databases;
-        let [system, notes] = own_conversations(account);
+        let mut page = Page::default();
+        let mut step = if let Some(place) = place {
+            page.records = place.records;
+            place.step
+        } else {
+            self.add_account(&mut page, account).await?;
+            Step::Reports { after: None }
+        };
+        loop {
+            step = match step {
+                Step::Reports { after } => {
+                    let now_ms = clock::wall_ms();
+                    let found = databases.reports_by(account, after, REPORTS_MAX, now_ms).await?;
+                    for filed in &found {
+                        page.add(records::report(filed));
+                    }
+                    if let Some(last) = found.get(REPORTS_MAX - 1) {
+                        return Ok(page.stop_at(Step::Reports { after: Some(last.id) }));
+                    }
+                    Step::Accusations { after: None }
+                }
+                Step::Accusations { after } => {
+                    let after = self.add_accusations(&mut page, account, after.as_deref()).await?;
+                    if after.is_some() {
+                        return Ok(page.stop_at(Step::Accusations { after }));
+                    }
+                    let first = ConversationId([0; 16]);
+                    Step::Conversations { first, after: None }
+                }
+                Step::Conversations { first, after } => {
+                    return Ok(
+                        match self.add_conversations(&mut page, account, first, after).await? {
+                            Some(step) => page.stop_at(step),
+                            None => page.end(),
+                        },
+                    );
+                }
+            };
+        }
+    }
+
+    /// Adds some of the resolved reports about the account, and returns their end if more follow. Open ones
+    /// outlast a deletion, and must not warn the account.
+    #[crate::boxed]
+    async fn add_accusations(
+        &self,
+        page: &mut Page,
+        account: &AccountId,
+        after: Option<&str>,
+    ) -> Result<Option<String>, Error> {
+        let after = after.map_or(Some(Position::default()), Position::parse);
+        let query = Query {
+            is_resolved: true,
+            domain: None,
+            account: Some(account.clone()),
+            after: after.ok_or_else(super::invalid_cursor)?,
+            limit: REPORTS_MAX,
+            now_ms: clock::wall_ms(),
+        };
+        let (found, next) = self.runtime.databases.reports(&query).await?;
+        for filed in &found {
+            page.add(records::accusation(filed));
+        }
+        Ok(next.as_ref().map(Position::to_string))
+    }
+
+    /// Fills the page from the conversation `first` on, and returns where the next page begins.
+    #[crate::boxed]
+    async fn add_conversations(
+        &self,
+        page: &mut Page,
+        account: &AccountId,
+        first: ConversationId,
+        begun: Option<u64>,
+    ) -> Result<Option<Step>, Error> {
+        let databases = &self.runtime.databases;
+        // A long list is cached, so only the first page on this node reads it.
+        let (list, _) = self.runtime.current_list(account).await?;
         let mut due = BTreeMap::new();
-        for listed in databases.listed(account).await? {
+        for listed in conversations_of_step(&list, first.0, CONVERSATIONS_MAX) {
             due.insert(listed.conversation, listed.what);
         }
+        let [system, notes] = own_conversations(account);
         due.insert(system, Listed::Direct(AccountId::system()));
         due.insert(notes, Listed::Direct(account.clone()));
-        if let Some(place) = &place {
-            due = due.split_off(&place.conversation);
-        }
+        let due = due.split_off(&first);
         let later = due.keys().nth(CONVERSATIONS_MAX).copied();
         let ids = Vec::from_iter(due.keys().take(CONVERSATIONS_MAX).copied());
         let readers = Vec::from_iter(ids.iter().map(|id| (*id, account.clone())));
         let states = databases.conversation_states(&ids).await?;
         let rows = databases.own_rows(&readers).await?;
+        let created_ns = databases
+            .find_account(account)
+            .await?
+            .map(|stored| stored.created_ns);
 
         for (((conversation, what), state), own) in due.into_iter().zip(states).zip(rows) {
-            let begun = place.as_ref().filter(|place| place.conversation == conversation);
-            let begun = begun.and_then(|place| place.after);
+            let begun = begun.filter(|_| conversation == first);
             if begun.is_none() {
                 page.add(records::conversation(account, &what, state.relations, &own));
             }
-            // An external user does not get the direct messages of an earlier owner of its ID.
-            let entitled = matches!(what, Listed::Direct(_)).then(|| entitled_in_direct(own.member.as_ref()));
+            let has_files = state.room.as_ref().is_none_or(|room| !room.cancelled);
             let mut after = Seq(begun.unwrap_or(0));
             while after < state.head {
                 if page.is_full() {
-                    return Ok(page.stop_at(conversation, Some(after.0)));
+                    return Ok(Some(Step::Conversations {
+                        first: conversation,
+                        after: Some(after.0),
+                    }));
                 }
                 let entries = databases.log_after(&conversation, after, PAGE_BYTES).await?;
                 after = entries.last().map_or(state.head, |entry| entry.seq);
@@ -161,18 +279,32 @@ impl Service {
                 page.read_entries += entries.len();
                 for entry in &entries {
                     page.read_bytes += entry.body.len();
-                    if is_exported(entry, account, &what)
-                        && entitled.as_ref().is_none_or(|view| view.shows(entry))
+                    if !is_exported(entry, account, &what)
+                        || is_of_earlier_owner(entry, (account, created_ns), &what, &own)
                     {
-                        page.add(records::entry(account, &what, entry));
+                        continue;
                     }
+                    let mut record = records::entry(account, &what, entry);
+                    if has_files && record["type"] == "message" && record["attachment"].is_object() {
+                        page.reads += 1;
+                        record["file"] = json!(self.file_path(&conversation, entry).await?);
+                    }
+                    page.add(record);
                 }
             }
         }
-        Ok(match later {
-            Some(conversation) => page.stop_at(conversation, None),
-            None => page.end(),
-        })
+        Ok(later.map(|first| Step::Conversations { first, after: None }))
+    }
+
+    /// Returns the path of a message's file within an export, unless the file is gone.
+    #[crate::boxed]
+    async fn file_path(&self, conversation: &ConversationId, entry: &Entry) -> Result<Option<String>, Error> {
+        let id = u128::from_be_bytes(conversation.0);
+        match self.attachments.locate(entry).await {
+            Ok(_) => Ok(Some(format!("files/{id:032x}m{}", entry.mid().0))),
+            Err(Error::Attachment(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Adds what the account has outside conversations.
@@ -194,6 +326,35 @@ impl Service {
         for record in records::sign_ons(&sign_ons) {
             page.add(record);
         }
+        if let Some(until_ms) = databases.blocked_until(account).await? {
+            page.add(records::ban(until_ms));
+        }
+        let registered = databases
+            .push_registrations(std::slice::from_ref(account))
+            .await?;
+        for (_, registration) in registered.iter().flatten() {
+            page.add(records::push(registration));
+        }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earlier_owner_sent_what_precedes_both_the_account_and_its_membership() {
+        let mut windows = Windows::default();
+        windows.open(Seq(5));
+        let joined = Some(&windows);
+        assert!(predates(joined, Some(100), (Seq(5), 99)));
+        assert!(predates(joined, None, (Seq(5), 99)), "it has never logged in");
+        assert!(predates(None, Some(100), (Seq(6), 99)), "it has only applied");
+        assert!(!predates(joined, Some(100), (Seq(6), 99)), "imported");
+        assert!(
+            !predates(joined, Some(100), (Seq(5), 100)),
+            "its window was dropped"
+        );
     }
 }

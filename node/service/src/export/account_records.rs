@@ -12,9 +12,11 @@ use std::collections::BTreeMap;
 use tim_core::account_keys::AccountKeys;
 use tim_core::conversation::{Entry, EntryKind, Relation, Relations, Side, Standing};
 use tim_core::device::sign_on::SignOns;
-use tim_core::id::AccountId;
+use tim_core::id::{AccountId, RoomId};
+use tim_core::push::Registration;
 use tim_node_runtime::clock;
 use tim_store::history::OwnRows;
+use tim_store::report::Filed;
 use tim_store::{Account, Listed};
 use tim_wire::extension::message::{ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE};
 use tim_wire::{Encoding, TimMessage, WireStruct as _};
@@ -56,6 +58,43 @@ pub(super) fn sign_ons(sign_ons: &SignOns) -> Vec<Value> {
         let identity = &link.identity;
         json!({"type": "signOn", "issuer": identity.issuer, "claim": identity.claim, "subject": identity.subject})
     }))
+}
+
+pub(super) fn ban(until_ms: i64) -> Value {
+    json!({"type": "ban", "until": until_ms})
+}
+
+/// Leaves out the address and its keys, which let anyone wake the device.
+pub(super) fn push(registration: &Registration) -> Value {
+    json!({"type": "push", "provider": registration.provider.name(), "registeredAt": registration.registered_ms})
+}
+
+fn outcome(filed: &Filed) -> &'static str {
+    match &filed.resolution {
+        None => "open",
+        Some(resolution) if resolution.is_actioned => "actioned",
+        Some(_) => "dismissed",
+    }
+}
+
+/// Leaves out the reported text and the administrator's note, which others have written.
+pub(super) fn report(filed: &Filed) -> Value {
+    let report = &filed.report;
+    json!({
+        "type": "report",
+        "reportedAt": filed.created_ms,
+        "account": report.account.as_ref().map(AccountId::as_str),
+        "room": report.room.as_ref().map(RoomId::as_str),
+        "target": report.message.as_ref().map(|message| message.mid.0),
+        "reason": report.reason,
+        "comment": report.comment,
+        "outcome": outcome(filed),
+    })
+}
+
+/// Leaves out everything that could identify the reporter, such as the message and the time.
+pub(super) fn accusation(filed: &Filed) -> Value {
+    json!({"type": "accusation", "reason": filed.report.reason, "outcome": outcome(filed)})
 }
 
 /// It does not say whether the peer has blocked the account.

@@ -83,12 +83,15 @@ fn select(page: Vec<Entry>, account: &AccountId, since_ms: i64) -> (Vec<Mid>, Op
     (own.map(Entry::mid).collect(), next)
 }
 
-/// Returns the IDs from `first` on that one step can visit, and the one at which the next would begin.
-fn ids_of_step(ids: impl Iterator<Item = [u8; 16]>, first: [u8; 16]) -> RangeInclusive<[u8; 16]> {
+/// Returns the `count` IDs from `first` on that one step can visit, and the one at which the next would begin.
+fn ids_of_step(
+    ids: impl Iterator<Item = [u8; 16]>,
+    first: [u8; 16],
+    count: usize,
+) -> RangeInclusive<[u8; 16]> {
     let mut ids = Vec::from_iter(ids.filter(|id| *id >= first));
-    // Each conversation takes at least one page.
-    let last = if ids.len() > STEP_PAGES {
-        *ids.select_nth_unstable(STEP_PAGES).1
+    let last = if ids.len() > count {
+        *ids.select_nth_unstable(count).1
     } else {
         [u8::MAX; 16]
     };
@@ -96,8 +99,12 @@ fn ids_of_step(ids: impl Iterator<Item = [u8; 16]>, first: [u8; 16]) -> RangeInc
 }
 
 /// Returns the conversations of [`ids_of_step`], in order.
-fn conversations_of_step(list: &InboxList, first: [u8; 16]) -> Vec<ListedConversation> {
-    let ids = ids_of_step(list.ids().map(|id| id.0), first);
+pub(crate) fn conversations_of_step(
+    list: &InboxList,
+    first: [u8; 16],
+    count: usize,
+) -> Vec<ListedConversation> {
+    let ids = ids_of_step(list.ids().map(|id| id.0), first, count);
     let selected = list.select(&mut |key| ids.contains(&key.conversation.0));
     let mut conversations = Vec::from_iter(selected.into_iter().map(|(_, listed)| listed));
     conversations.sort_by_key(|listed| listed.conversation.0);
@@ -119,7 +126,8 @@ impl Service {
         let since_ms = from.begun_ms - i64::from(seconds) * 1_000;
         // A long list is cached, so only the first step on this node reads it.
         let (list, _) = self.runtime.current_list(account).await?;
-        let conversations = conversations_of_step(&list, from.conversation);
+        // Each conversation takes at least one page.
+        let conversations = conversations_of_step(&list, from.conversation, STEP_PAGES);
         let deadline = Instant::now() + STEP_TIME;
         let mut erased = 0_usize;
         let mut pages = 0_usize;
@@ -197,7 +205,7 @@ mod tests {
 
     #[test]
     fn step_includes_the_conversation_at_which_the_next_begins() {
-        let step = |first: u8| ids_of_step((0..120_u8).rev().map(|id| [id; 16]), [first; 16]);
+        let step = |first: u8| ids_of_step((0..120_u8).rev().map(|id| [id; 16]), [first; 16], STEP_PAGES);
         assert_eq!(step(0), [0; 16]..=[50; 16]);
         assert_eq!(step(69), [69; 16]..=[119; 16]);
         assert_eq!(step(70), [70; 16]..=[u8::MAX; 16]);

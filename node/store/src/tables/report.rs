@@ -150,6 +150,31 @@ pub async fn list_in_range(
         .await
 }
 
+/// Returns up to `limit` of the reports that an account has filed, in the order of their IDs.
+pub async fn filed_by(
+    database: &Database,
+    epoch: Epoch,
+    reporter: &AccountId,
+    after: Option<ReportId>,
+    limit: usize,
+    now_ms: i64,
+) -> Result<Vec<Filed>, StoreError> {
+    let slot = placement::slot(reporter.as_bytes());
+    database
+        .transact(Access::Read, async |transaction| {
+            transaction.admit_slot(slot, epoch, Access::Read).await?;
+            let account = database.keys().account(reporter);
+            let key = after.map_or([0; 16], |id| id.key);
+            let values = params![slot, account, key, now_ms];
+            let clauses = format!(
+                "slot = ? AND account = ? AND report > ? AND expires_ms > ? ORDER BY report LIMIT {limit}"
+            );
+            let rows: Vec<entity::Report> = transaction.find_where(&clauses, values).await?;
+            rows.iter().map(|row| decode(database, row)).collect()
+        })
+        .await
+}
+
 /// Counts up to `query.limit` open reports of `query.domain` between `from` and the end of its range, and
 /// returns that end.
 pub async fn count_open_in_range(

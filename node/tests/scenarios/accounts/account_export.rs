@@ -80,6 +80,8 @@ async fn export_has_every_entry_that_the_deletion_erases() {
         400
     );
 
+    let ban = json!({"seconds": 3_600});
+    it.must("PUT", &format!("/accounts/{alice}/block"), ban).await;
     let pages = it.pages(&format!("{path}?"), "lines").await;
     assert!(pages.len() > 1);
     let text = String::from_iter(pages.iter().map(|page| page.as_str().unwrap()));
@@ -95,6 +97,7 @@ async fn export_has_every_entry_that_the_deletion_erases() {
         assert!(text.contains(own), "{own}");
     }
     assert!(!text.contains("said by Bob"));
+    assert!(records.iter().any(|record| record["type"] == "ban"));
     for (kind, text) in [("edit", "edited"), ("reaction", "+")] {
         let found = records
             .iter()

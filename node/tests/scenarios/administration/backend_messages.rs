@@ -172,6 +172,10 @@ async fn message_for_one_member_reaches_no_other() {
     order.check_views().await;
     assert_eq!(order.unread(&order.buyer).await, 2);
     assert_eq!(order.unread(&order.seller).await, 1);
+    for (member, is_told) in [(&order.buyer, true), (&order.seller, false)] {
+        let export = order.text("GET", &format!("/accounts/{member}/export"), "").await;
+        assert_eq!(export.contains(SECRET), is_told);
+    }
 
     let number = &warning["number"];
     let room = order.room.clone();

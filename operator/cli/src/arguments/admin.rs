@@ -41,8 +41,8 @@ pub struct OneAccountOptions {
     /// Length of the ban, such as 12h or 30d (default: until it is lifted)
     #[arg(long = "for", value_parser = parse_lifetime, value_name = "DURATION")]
     pub seconds: Option<u64>,
-    /// New file for the export
-    #[arg(long, value_name = "FILE", required_if_eq("action", "export"))]
+    /// New directory for the export's records and files
+    #[arg(long, value_name = "DIRECTORY", required_if_eq("action", "export"))]
     pub to: Option<PathBuf>,
     /// Leave the deleted account's messages to their recipients
     #[arg(long)]

@@ -298,7 +298,7 @@ Examples
   tim accounts import accounts.ndjson --dry-run    validate the input only
   tim accounts ban name:dave --for 7d
   tim accounts unban name:dave
-  tim accounts export name:dave --to dave.jsonl
+  tim accounts export name:dave --to dave
   tim accounts delete name:dave --domain shop", after_help = IMPORT_LINES)]
     Accounts(AccountsArguments),
     /// Create and list bot accounts

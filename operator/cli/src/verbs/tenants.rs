@@ -2,7 +2,6 @@
 
 mod erase;
 mod export;
-mod export_directory;
 mod summary;
 
 pub use erase::ErasureDocument;

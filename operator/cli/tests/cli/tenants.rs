@@ -134,16 +134,16 @@ fn account_is_banned_exported_and_deleted(place: &Place) {
         assert_ne!(place.exit_code(&dave("delete", more)), 0, "{more:?}");
     }
 
-    let export = dave("export", &["--to", "dave.jsonl"]);
+    let export = dave("export", &["--to", "dave"]);
     let exported = run(export.clone());
-    assert_ne!(place.exit_code(&export), 0, "it replaces no file");
-    let text = std::fs::read_to_string(place.folder.path().join("dave.jsonl")).unwrap();
+    assert_ne!(place.exit_code(&export), 0, "it replaces no export");
+    let text = std::fs::read_to_string(place.folder.path().join("dave/records.jsonl")).unwrap();
     assert_eq!(exported["records"], text.lines().count());
     assert!(text.contains(created["account"].as_str().unwrap()), "{text}");
 
     run(dave("delete", &["--yes"]));
-    assert_ne!(place.exit_code(&dave("export", &["--to", "gone.jsonl"])), 0);
-    assert!(!place.folder.path().join("gone.jsonl").exists());
+    assert_ne!(place.exit_code(&dave("export", &["--to", "gone"])), 0);
+    assert!(!place.folder.path().join("gone/records.jsonl").exists());
 }
 
 /// The fixture is an export with every field of version 3, whose messages an import gives the same numbers.

@@ -308,7 +308,10 @@ export class Messenger {
     return this.#chats.parts.deferred.unregisterPush();
   }
 
-  /** Yields the lines of the account's export, from the server. `name` is the login name. */
+  /**
+   * Yields the lines of the account's export, from the server. `name` is the login name.
+   * Rooms that the account has left need an administrator's export.
+   */
   exportAccount(name?: string): AsyncGenerator<string> {
     return this.#client.exportAccount(name);
   }

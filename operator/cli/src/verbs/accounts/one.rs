@@ -8,13 +8,13 @@ use crate::failure::{Failure, Outcome};
 use crate::output::write_document;
 use crate::question::confirm;
 use crate::terminal::{Terminal, sanitize};
+use crate::verbs::export_directory::{ExportDirectory, download};
 use hyper::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 
 /// The start of the year 2200. A tenant's export treats a ban that lasts until then as permanent.
@@ -47,6 +47,26 @@ struct Page {
     next: Option<String>,
 }
 
+/// The fields of a record that lead to its file.
+#[derive(Deserialize)]
+struct Line {
+    file: Option<String>,
+    mid: Option<u64>,
+    from: Option<String>,
+    peer: Option<String>,
+    room: Option<String>,
+}
+
+/// How far an export has come.
+#[derive(Default, Serialize, Deserialize)]
+struct State {
+    /// The path of the first page, which names the account.
+    source: String,
+    after: Option<String>,
+    records: usize,
+    is_complete: bool,
+}
+
 /// An account at an admin API.
 struct Subject<'a> {
     endpoint: Endpoint,
@@ -72,43 +92,50 @@ impl Subject<'_> {
         Ok(self.endpoint.once::<Told>(&call).await?.untold_nodes)
     }
 
-    /// Returns the number of records. A failure leaves no file.
+    /// Returns the number of records. It resumes an interrupted export.
     async fn export(&self, terminal: &Terminal, to: &Path) -> Outcome<usize> {
-        let mut options = OpenOptions::new();
-        options.write(true).create_new(true);
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        let file = options.open(to).map_err(|error| unwritable(to, &error))?;
-        let written = self.write_pages(terminal, file, to).await;
-        if written.is_err()
-            && let Err(error) = std::fs::remove_file(to)
-        {
-            terminal.message(format!("Delete the incomplete {}: {error}", to.display()));
+        let failed = |error: io::Error| unwritable(to, &error);
+        let (mut directory, resumed) = ExportDirectory::open::<State>(to).map_err(failed)?;
+        let source = self.path("/export", None);
+        let mut state = resumed.unwrap_or_else(|| State {
+            source: source.clone(),
+            ..State::default()
+        });
+        if state.source != source {
+            return Err(failed(io::Error::other(
+                "it holds a part of another account's export",
+            )));
         }
-        written
-    }
-
-    async fn write_pages(&self, terminal: &Terminal, mut file: File, to: &Path) -> Outcome<usize> {
-        let mut records = 0;
-        let mut after: Option<String> = None;
-        loop {
-            let path = self.path("/export", after.as_deref().map(|after| ("after", after)));
+        while !state.is_complete {
+            let path = self.path("/export", state.after.as_deref().map(|after| ("after", after)));
             let page: Page = self.endpoint.waiting(terminal, &Call::get(&path)).await?;
-            file.write_all(page.lines.as_bytes())
-                .map_err(|error| unwritable(to, &error))?;
-            records += page.lines.lines().count();
-            after = page.next;
-            if after.is_none() {
-                file.sync_all().map_err(|error| unwritable(to, &error))?;
-                return Ok(records);
+            for line in page.lines.lines() {
+                let line: Line = serde_json::from_str(line).map_err(|error| Failure::unexpected(&error))?;
+                if let Some(path) = &line.file {
+                    let file = directory.create_file(path).map_err(failed)?;
+                    let number = line.mid.map(|mid| mid.to_string());
+                    let message = [
+                        ("account", line.from.as_deref().filter(|_| line.peer.is_some())),
+                        ("peer", line.peer.as_deref()),
+                        ("room", line.room.as_deref()),
+                        ("number", number.as_deref()),
+                    ];
+                    download(terminal, &self.endpoint, &message, file, failed).await?;
+                }
+                state.records += 1;
             }
+            state.is_complete = page.next.is_none();
+            state.after = page.next;
+            directory.append(&page.lines, &state).map_err(failed)?;
         }
+        directory.finish().map_err(failed)?;
+        Ok(state.records)
     }
 }
 
-fn unwritable(file: &Path, error: &io::Error) -> Failure {
-    Failure::usage(format!("--to {}: {error}", file.display()))
-        .remedy("name a new file in a directory that you can write to")
+fn unwritable(directory: &Path, error: &io::Error) -> Failure {
+    Failure::usage(format!("--to {}: {error}", directory.display()))
+        .remedy("name a new directory that you can write to")
 }
 
 /// Refuses an option of another action, which would otherwise be ignored.
@@ -182,7 +209,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &Accoun
                 format!("{shown} is deleted. Its erasure continues in the background."),
             )
         }
-        _ => return Err(Failure::usage("tim accounts export needs --to FILE")),
+        _ => return Err(Failure::usage("tim accounts export needs --to DIRECTORY")),
     };
     for node in &untold_nodes {
         terminal.message(format!("Node {} learns of it within a minute.", sanitize(node)));

@@ -1,6 +1,5 @@
 //! `tim tenants export`: saves each page of the node's export with its files.
 
-use super::export_directory::ExportDirectory;
 use super::summary::Summary;
 use super::{SCHEMA_VERSION, domain};
 use crate::admin_api::{Call, Endpoint, with_query};
@@ -10,11 +9,11 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{OutputFormat, write_document};
 use crate::terminal::{Terminal, sanitize};
 use crate::verbs::bulk_import::progress::Progress;
+use crate::verbs::export_directory::{ExportDirectory, download};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Write as _;
 use tim_catalogue::command_line::TENANT_JOB_STOPPED;
 use tim_import_format::{Attachment, Id, VERSION};
 
@@ -210,33 +209,22 @@ impl Export<'_> {
         Ok(page.lines)
     }
 
-    async fn download(&self, line: &Line, mut file: File) -> Outcome<()> {
+    async fn download(&self, line: &Line, file: File) -> Outcome<()> {
         let is_direct = line.to.is_some();
         let (room, domain) = match line.room.as_ref().filter(|_| !is_direct) {
             Some(Id::Name { name, domain }) => (Some(format!("name:{name}")), Some(domain.as_str())),
             other => (other.map(Id::to_string), None),
         };
-        let mut written = 0_usize;
-        loop {
-            let offset = written.to_string();
-            let query = [
-                ("account", line.from.as_deref().filter(|_| is_direct)),
-                ("peer", line.to.as_deref()),
-                ("room", room.as_deref()),
-                ("domain", domain),
-                ("number", line.id.as_deref()),
-                ("offset", Some(offset.as_str())),
-            ];
-            let path = with_query("/tenants/export/file", &query);
-            let piece = self
-                .endpoint
-                .waiting_for_bytes(self.terminal, &Call::get(&path))
-                .await?;
-            if piece.is_empty() {
-                return file.sync_data().map_err(|error| self.stopped(error));
-            }
-            file.write_all(&piece).map_err(|error| self.stopped(error))?;
-            written += piece.len();
-        }
+        let message = [
+            ("account", line.from.as_deref().filter(|_| is_direct)),
+            ("peer", line.to.as_deref()),
+            ("room", room.as_deref()),
+            ("domain", domain),
+            ("number", line.id.as_deref()),
+        ];
+        download(self.terminal, self.endpoint, &message, file, |error| {
+            self.stopped(error)
+        })
+        .await
     }
 }

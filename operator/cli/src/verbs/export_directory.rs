@@ -1,5 +1,8 @@
 //! The directory of an export. Its records get their final name only when they are complete.
 
+use crate::admin_api::{Call, Endpoint, with_query};
+use crate::failure::{Failure, Outcome};
+use crate::terminal::Terminal;
 use atomic_write_file::AtomicWriteFile;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -96,6 +99,29 @@ impl ExportDirectory {
         fs::remove_file(self.path.join(CHECKPOINT))?;
         File::open(&self.path)?.sync_all()?;
         Ok(self.path.join(RECORDS))
+    }
+}
+
+/// Saves the file of the message that `message` names in the terms of `GET /tenants/export/file`.
+pub(super) async fn download(
+    terminal: &Terminal,
+    endpoint: &Endpoint,
+    message: &[(&str, Option<&str>)],
+    mut file: File,
+    unwritable: impl Fn(io::Error) -> Failure,
+) -> Outcome<()> {
+    let mut written = 0_usize;
+    loop {
+        let offset = written.to_string();
+        let mut query = message.to_vec();
+        query.push(("offset", Some(offset.as_str())));
+        let path = with_query("/tenants/export/file", &query);
+        let piece = endpoint.waiting_for_bytes(terminal, &Call::get(&path)).await?;
+        if piece.is_empty() {
+            return file.sync_data().map_err(unwritable);
+        }
+        file.write_all(&piece).map_err(&unwritable)?;
+        written += piece.len();
     }
 }
 
