@@ -101,6 +101,9 @@ pub struct ConversationState {
     pub replica: Option<Arc<Replica>>,
     /// 0 unless the conversation is end-to-end encrypted; see [`next_key_epoch`].
     pub key_epoch: u64,
+    /// Stands in for [`Self::room`] when the row of an archived room is locked and rewritten without it.
+    #[serde(skip)]
+    pub is_archived_without_room: bool,
 }
 
 /// The delivery cursor of one device class of an account in a conversation.

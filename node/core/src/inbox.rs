@@ -34,6 +34,7 @@ pub enum Relationship {
 
 /// The state of a conversation that can be read without decrypting anything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent flags of one row")]
 pub struct Summary {
     /// Its key in the list.
     pub key: Key,
@@ -49,6 +50,8 @@ pub struct Summary {
     pub is_replicated: bool,
     /// Whether it is end-to-end encrypted.
     pub is_encrypted: bool,
+    /// Whether it is a room that its backend has archived.
+    pub is_archived: bool,
     pub relationship: Relationship,
     /// Whether the account has pinned it.
     pub pinned: bool,

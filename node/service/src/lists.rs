@@ -30,7 +30,7 @@ use tim_wire::TimMessage;
 use tokens::Handles;
 use unread::Unread;
 
-pub use unread::UnreadTotal;
+pub use unread::{UnreadTotal, UnreadTotals};
 
 /// Maximum conversations in a page.
 pub const PAGE_MAX: u32 = 100;
@@ -39,12 +39,45 @@ pub const PAGE_MAX: u32 = 100;
 const SPARE_PER_READ: [usize; 4] = [0, 8, 32, 100];
 /// Maximum reads of edits per read of details.
 const EDIT_READS_MAX: usize = 4;
-/// For each of two caches of long lists, which then holds 200,000 conversations.
+/// For each of two caches of long lists, which then holds over 100,000 conversations.
 const CACHE_BYTES_MAX: u64 = 16 << 20;
 pub(crate) const PREVIEWS: Previews = Previews {
     reduce: view::preview,
     is_mention,
 };
+
+/// One of an account's two lists. Each has its own tokens, and its own [`MAX_CONVERSATIONS`] places.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Section {
+    /// All conversations but the archived rooms.
+    Current,
+    /// The rooms that their backend has archived.
+    Archived,
+}
+
+impl Section {
+    /// Returns the section that a request's field `archived` selects.
+    #[must_use]
+    pub fn requested(archived: Option<bool>) -> Self {
+        if archived == Some(true) {
+            Self::Archived
+        } else {
+            Self::Current
+        }
+    }
+
+    fn has(self, summary: &Summary) -> bool {
+        summary.is_archived == (self == Self::Archived)
+    }
+
+    /// Keeps the sections' sync points apart, even where their tokens would be equal.
+    fn salt(self) -> u32 {
+        match self {
+            Self::Current => 0,
+            Self::Archived => u32::MAX,
+        }
+    }
+}
 
 /// A request for one page of the list.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +86,8 @@ pub struct Query<'a> {
     pub limit: u32,
     /// The largest response.
     pub bytes_max: usize,
+    /// Which of the lists to read.
+    pub section: Section,
     pub with_hidden: bool,
     /// Whether the conversations of a failed database are skipped. Otherwise the request fails.
     pub allows_partial: bool,

@@ -9,6 +9,7 @@ use crate::problem::Problem;
 use axum::Json;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::MemberStateChange;
 use tim_core::id::{AccountId, Mid};
@@ -31,6 +32,9 @@ pub(super) struct ConversationQuery {
     /// Whether the response may have `tokenHandle` and `tokenSuffix`. Without them, each request and response
     /// has the whole token, of 14 bytes per conversation. Default: false.
     short_token: Option<bool>,
+    /// Whether to list the archived rooms in place of all other conversations. That list has its own tokens.
+    /// Default: false.
+    archived: Option<bool>,
 }
 
 /// A page of a conversation list.
@@ -97,6 +101,21 @@ pub(super) struct Conversation {
     /// Rooms: the first 256 bytes of the topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     topic: Option<String>,
+    /// Declared rooms: the backend's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    /// Rooms: the application-defined number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kind: Option<i64>,
+    /// Rooms: the application-defined strings, as the smallest entries that fit into 1 KiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extend: Option<BTreeMap<String, String>>,
+    /// Rooms: set if `extend` lacks entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extend_truncated: Option<bool>,
+    /// Declared rooms: set if the room is archived.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    archived: Option<bool>,
     /// Rooms: number of members.
     #[serde(skip_serializing_if = "Option::is_none")]
     members: Option<i32>,
@@ -144,6 +163,11 @@ impl From<TimConversation> for Conversation {
             muted: item.muted,
             contact: item.contact,
             topic: item.topic,
+            name: item.name,
+            kind: item.kind,
+            extend: item.extend,
+            extend_truncated: item.extend_truncated,
+            archived: item.archived,
             members: item.members,
             moderator: item.moderator,
             closed: item.closed,
@@ -274,6 +298,7 @@ pub(super) async fn list(
             token: query.token.as_deref(),
             limit,
             bytes_max: usize::MAX,
+            section: lists::Section::requested(query.archived),
             with_hidden: false,
             allows_partial: false,
             wants_short_token: query.short_token == Some(true),

@@ -131,7 +131,8 @@ pub(super) struct RoomDeclaration {
     history_hidden: Option<bool>,
     /// The pause between two messages of a member who is no moderator: at most 300, or 0 for none.
     slow_mode_seconds: Option<u32>,
-    /// Whether the room is archived.
+    /// Whether the room is off its members' lists and unread totals. It still takes messages unless it is
+    /// closed.
     archived: Option<bool>,
     /// Room topic.
     topic: Option<String>,

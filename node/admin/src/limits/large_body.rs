@@ -25,7 +25,8 @@ const ESCAPED: usize = 3;
 const BATCH_BYTES_MAX: usize = 16 << 20;
 /// The longest token of a conversation list or a search, in Base64.
 const TOKEN_BYTES_MAX: usize = (Cursor::MAX_BYTES * 4).div_ceil(3);
-const _: () = assert!(Token::MAX_BYTES <= Cursor::MAX_BYTES);
+// Patches make a list's token up to half as long again.
+const _: () = assert!(Token::MAX_BYTES * 3 / 2 <= Cursor::MAX_BYTES);
 /// A parsed value takes up to a hundred times its bytes, so their number has limits too.
 const CONTENT_VALUES_MAX: usize = 50_000;
 const BATCH_VALUES_MAX: usize = 250_000;

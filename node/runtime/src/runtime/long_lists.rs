@@ -12,7 +12,7 @@ use std::sync::Arc;
 use tim_catalogue::Report;
 use tim_core::conversation::{Relations, Standing};
 use tim_core::id::{AccountId, RoomId};
-use tim_core::inbox::Relationship;
+use tim_core::inbox::{Relationship, Summary};
 use tim_store::roster::AccountList;
 use tim_store::{InboxList, Listed, ListedConversation};
 
@@ -57,14 +57,14 @@ impl Runtime {
         Ok(WholeList::Long(list, changes))
     }
 
-    /// Returns the wanted conversations of a long list, each with the account's relationship if it has a row.
-    async fn relationships_in(
+    /// Returns the wanted conversations of a long list, each with its summary if it has a row.
+    async fn summaries_in(
         &self,
         list: &InboxList,
         changes: Changes<'_>,
         account: &AccountId,
         is_wanted: impl Fn(&Listed) -> bool,
-    ) -> Result<Vec<(ListedConversation, Option<Relationship>)>, Report> {
+    ) -> Result<Vec<(ListedConversation, Option<Summary>)>, Report> {
         let databases = &self.databases;
         let mut wanted = list.conversations();
         wanted.retain(|(_, listed)| is_wanted(&listed.what));
@@ -75,7 +75,7 @@ impl Runtime {
             .await?;
         let mut found = Vec::with_capacity(wanted.len());
         for ((_, listed), summary) in wanted.into_iter().zip(summaries) {
-            found.push((listed, summary.map(|summary| summary.relationship)));
+            found.push((listed, summary));
         }
         Ok(found)
     }
@@ -92,8 +92,8 @@ impl Runtime {
         let is_direct = |what: &Listed| matches!(what, Listed::Direct(peer) if !databases.is_lost(peer));
         let unrelated = Relationship::Direct(Relations::default());
         let mut related = Vec::new();
-        for (listed, relationship) in self.relationships_in(&list, changes, account, is_direct).await? {
-            if relationship.is_some_and(|relationship| relationship != unrelated) {
+        for (listed, summary) in self.summaries_in(&list, changes, account, is_direct).await? {
+            if summary.is_some_and(|summary| summary.relationship != unrelated) {
                 related.push(listed);
             }
         }
@@ -120,8 +120,8 @@ impl Runtime {
         let is_room = |what: &Listed| matches!(what, Listed::Room(_));
         let mut wanted = Vec::new();
         let mut standings = HashMap::new();
-        for (listed, relationship) in self.relationships_in(&list, changes, account, is_room).await? {
-            let standing = match relationship {
+        for (listed, summary) in self.summaries_in(&list, changes, account, is_room).await? {
+            let standing = match summary.map(|summary| summary.relationship) {
                 Some(Relationship::Room(standing)) => standing,
                 Some(Relationship::Direct(_)) | None => Standing::default(),
             };
@@ -137,6 +137,26 @@ impl Runtime {
             }
         }
         rooms.sort_by(|one, other| one.0.cmp(&other.0));
+        Ok(rooms)
+    }
+
+    /// Returns the archived rooms in an account's list.
+    #[crate::boxed]
+    pub async fn archived_rooms(&self, account: &AccountId) -> Result<HashSet<RoomId>, Report> {
+        let (list, changes) = self.current_list(account).await?;
+        let is_room = |what: &Listed| matches!(what, Listed::Room(_));
+        let mut rooms = HashSet::new();
+        for (listed, summary) in self.summaries_in(&list, changes, account, is_room).await? {
+            if let (
+                Listed::Room(room),
+                Some(Summary {
+                    is_archived: true, ..
+                }),
+            ) = (listed.what, summary)
+            {
+                rooms.insert(room);
+            }
+        }
         Ok(rooms)
     }
 

@@ -1,6 +1,7 @@
 //! Builds one response of the conversation list and its token, within a size limit.
 
 use super::tokens;
+use crate::content::edit::RESERVED_PREFIX;
 use crate::error::Error;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -70,9 +71,11 @@ impl Page {
             .map(|one| one.encode_payload(Encoding::Json));
         let bytes = self.bytes + TOKEN_ENTRY_BYTES + json.map_or(0, |json| json.len() + 1);
         if bytes > self.bytes_max {
-            // Mentions must not keep a conversation out of a client's small frames.
+            // Mentions and the app's data must not keep a conversation out of a client's small frames.
             return self.conversations.is_empty()
-                && conversation.as_mut().is_some_and(halve_mentions)
+                && conversation
+                    .as_mut()
+                    .is_some_and(|one| halve_mentions(one) || drop_app_data(one))
                 && self.add(item, conversation);
         }
         self.bytes = bytes;
@@ -113,6 +116,21 @@ fn halve_mentions(conversation: &mut TimConversation) -> bool {
     true
 }
 
+/// Removes the app's entries from both `extend`s. Returns `false` if there are none.
+fn drop_app_data(conversation: &mut TimConversation) -> bool {
+    if conversation.extend.take().is_some() {
+        conversation.extend_truncated = Some(true);
+        return true;
+    }
+    let preview = conversation.preview.as_mut();
+    let Some(extend) = preview.and_then(|preview| preview.extend.as_mut()) else {
+        return false;
+    };
+    let count = extend.len();
+    extend.retain(|key, _| key.starts_with(RESERVED_PREFIX));
+    extend.len() < count
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -128,6 +146,7 @@ mod tests {
         };
         let conversation = TimConversation {
             topic: Some("\u{1}".repeat(4)),
+            extend: Some([("status".to_owned(), "x".repeat(1_000))].into()),
             preview: Some(tim_wire::TimMessage::default()),
             revision: Some("0123456789abcdef".to_owned()),
             unseen_mentions: Some(vec![tim_wire::extension::TimMention::default(); 100]),

@@ -61,8 +61,10 @@ impl Lists {
         let mut response = self.sync(principal, resolved).await?;
         if query.wants_short_token {
             let frame_bytes_max = self.runtime.config.limits.frame_bytes_max as usize;
+            let level = self.runtime.databases.store().features().level();
+            let copy_bytes_max = tokens::copy_bytes_max(level, frame_bytes_max);
             self.handles
-                .shorten(account, &held, &mut response, frame_bytes_max)?;
+                .shorten(account, &held, &mut response, copy_bytes_max)?;
         }
         Ok(response)
     }
@@ -70,7 +72,7 @@ impl Lists {
     #[crate::boxed]
     async fn sync(&self, principal: &Principal, query: Query<'_>) -> Result<TimResponse, Error> {
         let account = &principal.account;
-        let salt = LocalStore::salt(principal.local_store);
+        let salt = LocalStore::salt(principal.local_store) ^ query.section.salt();
         let page = Page::new(account, query.token, query.bytes_max)?;
         self.access.require_administered(principal).await?;
         if !principal.is_administered {
@@ -237,6 +239,7 @@ impl ListSync<'_> {
                 None => missing.extend(part.iter().map(|(key, _)| key.key())),
             }
         }
+        candidates.retain(|candidate| query.section.has(&candidate.summary));
         let is_partial = !missing.is_empty();
         kept.extend(&missing);
         let items: Vec<Item> = candidates
@@ -349,7 +352,9 @@ impl ListSync<'_> {
         let mut changed = Vec::new();
         let mut queries = Vec::new();
         for candidate in &mut candidates {
-            if token.is_some_and(|token| !token.covers(&candidate.item(self.salt))) {
+            if self.query.section.has(&candidate.summary)
+                && token.is_some_and(|token| !token.covers(&candidate.item(self.salt)))
+            {
                 queries.push(candidate.query(self.principal));
                 changed.push(candidate);
             }

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
+use tim_core::feature::FeatureLevel;
 use tim_core::id::AccountId;
 use tim_core::inbox::{BadToken, Token};
 use tim_node_runtime::capacity::cache_bytes;
@@ -14,7 +15,12 @@ use tim_node_runtime::change_feed::CACHED_FOR;
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_wire::extension::TimResponse;
 
+/// The token of a full list.
 const TEXT_BYTES_MAX: usize = (Token::MAX_BYTES * 4).div_ceil(3);
+/// That token with its patches.
+const PATCHED_BYTES_MAX: usize = TEXT_BYTES_MAX * 3 / 2;
+/// Below this level, a node may refuse a text above [`TEXT_BYTES_MAX`].
+const PATCHED_LEVEL: FeatureLevel = FeatureLevel(8);
 /// A shorter token, of under 40 conversations, is always sent whole.
 const SHORTENED_BYTES_MIN: usize = 512;
 const HANDLE_PREFIX: char = '~';
@@ -39,7 +45,7 @@ pub(super) fn decode(text: &str, account: &AccountId) -> Result<Token, Error> {
     if text.is_empty() {
         return Ok(Token::default());
     }
-    if text.len() > TEXT_BYTES_MAX {
+    if text.len() > PATCHED_BYTES_MAX {
         return Err(invalid(BadToken::Format));
     }
     let mut parts = text.split('.').map(|part| {
@@ -51,6 +57,16 @@ pub(super) fn decode(text: &str, account: &AccountId) -> Result<Token, Error> {
         token.apply(patch.map_err(invalid)?);
     }
     Ok(token)
+}
+
+/// Returns how long patches may make a client's copy: every node must accept it, in half of a frame.
+pub(super) fn copy_bytes_max(level: FeatureLevel, frame_bytes_max: usize) -> usize {
+    let accepted = if level >= PATCHED_LEVEL {
+        PATCHED_BYTES_MAX
+    } else {
+        TEXT_BYTES_MAX
+    };
+    accepted.min(frame_bytes_max / 2)
 }
 
 /// The token that a client holds.
@@ -105,13 +121,13 @@ impl Handles {
     }
 
     /// Adds a handle to the response to a client that holds `old`, and replaces its token with a suffix.
-    /// The token stays if the client's copy would be half as long again, or would take over half of a frame.
+    /// The token stays if the client's copy would be half as long again, or would exceed `bytes_max`.
     pub(super) fn shorten(
         &self,
         account: &AccountId,
         old: &Held,
         response: &mut TimResponse,
-        frame_bytes_max: usize,
+        bytes_max: usize,
     ) -> Result<(), Error> {
         let Some(text) = response
             .token
@@ -126,7 +142,7 @@ impl Handles {
             let patch = decode(&old.text, account)?.patch_to(&decode(&text, account)?);
             suffix = format!(".{}", encode(&patch, account));
         }
-        let length_max = (text.len() * 3 / 2).min(TEXT_BYTES_MAX).min(frame_bytes_max / 2);
+        let length_max = (text.len() * 3 / 2).min(bytes_max);
         let mut length = old.length + suffix.len();
         if suffix.is_empty() || (old.length > 0 && suffix.len() < text.len() && length <= length_max) {
             response.token = None;
@@ -155,7 +171,39 @@ impl Handles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_core::inbox::{Item, Key};
+    use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS};
+
+    #[tokio::test]
+    async fn full_list_gets_a_suffix_once_every_node_accepts_it() {
+        let account = AccountId::new("me").unwrap();
+        let item = |number: usize, fingerprint| Item {
+            key: Key((number as u64).to_le_bytes()[..6].try_into().unwrap()),
+            fingerprint,
+            pinned: false,
+            timestamp_ns: 0,
+        };
+        let mut token = Token::default();
+        for number in 0..MAX_CONVERSATIONS {
+            token.cover(&item(number, 0));
+        }
+        let old = encode(&token, &account);
+        token.cover(&item(0, 1));
+        let new = encode(&token, &account);
+        let node = Handles::default();
+        let held = node.resolve(&account, &old).unwrap();
+        let suffix = |level| {
+            let mut response = TimResponse {
+                token: Some(new.clone()),
+                ..TimResponse::default()
+            };
+            let bytes_max = copy_bytes_max(level, usize::MAX);
+            node.shorten(&account, &held, &mut response, bytes_max).unwrap();
+            response.token_suffix
+        };
+        assert_eq!(suffix(FeatureLevel(7)), None);
+        let patched = format!("{old}{}", suffix(PATCHED_LEVEL).unwrap());
+        assert_eq!(&*node.resolve(&account, &patched).unwrap().text, new.as_str());
+    }
 
     #[tokio::test]
     async fn patched_token_stays_short_and_valid_on_any_node() {

@@ -1,7 +1,9 @@
 //! Converts a conversation of the list to its wire form.
 
 use super::Candidate;
+use crate::content::edit::RESERVED_PREFIX;
 use crate::tim::stored_message;
+use std::collections::BTreeMap;
 use tim_core::conversation::{Entry, Rank};
 use tim_core::id::Mid;
 use tim_core::inbox::{Contact, MAX_UNREAD, Mention};
@@ -9,10 +11,14 @@ use tim_store::{InboxDetails, Listed};
 use tim_wire::TimMessage;
 use tim_wire::extension::{TimConversation, TimMention, contact, message};
 
-/// Maximum length of a preview's text, of its `extend` values, and of a topic.
+/// Maximum length of a preview's text, of the reserved values in its `extend`, and of a topic.
 const TEXT_BYTES_MAX: usize = 256;
-/// The keys of `extend` that a preview keeps.
-const PREVIEW_KEYS: [&str; 7] = [
+/// Maximum length of the app's keys and values in the `extend` of a room, and in that of a preview.
+const EXTEND_BYTES_MAX: usize = 1 << 10;
+/// The reserved keys of `extend` that a preview keeps.
+const PREVIEW_KEYS: [&str; 9] = [
+    message::DISPLAYED_AUTHOR,
+    message::VISIBLE_TO,
     message::REPLY_TO,
     message::CALL,
     message::RING,
@@ -28,11 +34,33 @@ pub(super) fn preview(entry: &Entry) -> Option<TimMessage> {
     message.data_string = message.data_string.as_deref().map(shortened);
     message.data_binary = None;
     message.extra = None;
-    if let Some(extend) = &mut message.extend {
-        extend.retain(|key, value| PREVIEW_KEYS.contains(&key.as_str()) && value.len() <= TEXT_BYTES_MAX);
-    }
-    message.extend.take_if(|extend| extend.is_empty());
+    let (mut extend, of_app): (BTreeMap<_, _>, BTreeMap<_, _>) = message
+        .extend
+        .take()
+        .into_iter()
+        .flatten()
+        .partition(|(key, _)| key.starts_with(RESERVED_PREFIX));
+    extend.retain(|key, value| PREVIEW_KEYS.contains(&key.as_str()) && value.len() <= TEXT_BYTES_MAX);
+    extend.extend(smallest_entries(&of_app));
+    message.extend = Some(extend).filter(|extend| !extend.is_empty());
     Some(message)
+}
+
+/// Returns the entries that fit into [`EXTEND_BYTES_MAX`]. The smallest go first, so that one long value does
+/// not displace a status. No value is cut, because an app may parse it.
+fn smallest_entries(extend: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut entries = Vec::from_iter(extend);
+    entries.sort_by_key(|(key, value)| key.len() + value.len());
+    let mut kept = BTreeMap::new();
+    let mut bytes = 0;
+    for (key, value) in entries {
+        bytes += key.len() + value.len();
+        if bytes > EXTEND_BYTES_MAX {
+            break;
+        }
+        kept.insert(key.clone(), value.clone());
+    }
+    kept
 }
 
 fn shortened(text: &str) -> String {
@@ -91,8 +119,18 @@ pub(super) fn conversation(
         Listed::Room(id) => {
             let (room, member) = details.membership?;
             let is_invited = member.standing.is_invited();
+            let whole = room.profile.extend.as_ref().filter(|_| !is_invited);
+            let extend = whole.map(smallest_entries).unwrap_or_default();
+            let is_truncated = whole.is_some_and(|whole| extend.len() < whole.len());
+            // A default room's name is its ID.
+            let name = room.declaration().map(|declaration| declaration.name);
             Some(TimConversation {
                 room: Some(id.to_string()),
+                name: name.filter(|name| !is_invited && name != id.as_str()),
+                kind: room.profile.kind.filter(|_| !is_invited),
+                extend: Some(extend).filter(|extend| !extend.is_empty()),
+                extend_truncated: is_truncated.then_some(true),
+                archived: candidate.summary.is_archived.then_some(true),
                 topic: room.profile.topic.as_deref().map(shortened),
                 members: Some(room.members.cast_signed()),
                 moderator: Some(!is_invited && room.rank(&member.account) >= Rank::Manager),

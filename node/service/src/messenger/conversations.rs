@@ -1,7 +1,7 @@
 //! The `conversations` operation. [`crate::lists`] implements it.
 
 use super::operation::{Declaration, Handler, Reply, declare};
-use crate::lists::Query;
+use crate::lists::{Query, Section};
 use crate::policy::{Background, BotsToo, Fetchable, NoContent, NoSuchRoom};
 use crate::principal::Principal;
 use crate::service::Service;
@@ -10,6 +10,7 @@ use tim_wire::extension::op;
 pub(super) struct Request {
     token: Option<String>,
     limit: u32,
+    section: Section,
     with_hidden: bool,
     allows_partial: bool,
     wants_short_token: bool,
@@ -28,6 +29,7 @@ impl Handler for Request {
         Ok(Self {
             token: fields.token.clone(),
             limit: fields.limit()?,
+            section: Section::requested(fields.archived),
             with_hidden: fields.include_hidden == Some(true),
             allows_partial: fields.allow_partial == Some(true),
             wants_short_token: fields.short_token == Some(true),
@@ -39,6 +41,7 @@ impl Handler for Request {
             token: self.token.as_deref(),
             limit: self.limit,
             bytes_max,
+            section: self.section,
             with_hidden: self.with_hidden,
             allows_partial: self.allows_partial,
             wants_short_token: self.wants_short_token,

@@ -170,7 +170,10 @@ impl SendPath {
         if joins && count >= joined as usize {
             let rooms = self.accounts.joined_rooms(owner).await?;
             if rooms.len() >= joined as usize && room.is_none_or(|room| !rooms.contains(room)) {
-                return Err(self.too_many_rooms("limits.rooms_per_account_max", joined));
+                let archived = self.runtime.archived_rooms(owner).await?;
+                if rooms.iter().filter(|room| !archived.contains(*room)).count() >= joined as usize {
+                    return Err(self.too_many_rooms("limits.rooms_per_account_max", joined));
+                }
             }
         }
         Ok(())

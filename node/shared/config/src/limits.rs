@@ -75,8 +75,8 @@ pub struct Limits {
     /// requests fail with
     /// 5104. 0 disables the limit.
     pub account_lookups_per_minute: u32,
-    /// Maximum rooms that an account is a member of. Creating, joining or being added to more fails
-    /// with 4111. The admin APIs can exceed it.
+    /// Maximum unarchived rooms that an account is a member of. Creating, joining or being added to more
+    /// fails with 4111. The admin APIs can exceed it.
     pub rooms_per_account_max: u32,
     /// A non-friend cannot add or invite an account to a room (4111) while the account is a member of, or
     /// invited to, this many. The account can still join by itself. 0 lets only friends add it. Once it has

@@ -24,6 +24,7 @@ use crate::sql::fence::Access;
 use crate::sql::index_row::IndexRow;
 use crate::sql::invalidations::CONVERSATION_KINDS;
 use crate::sql::keys::RowKey;
+use crate::sql::read::archived_flag;
 use crate::sql::schema::{LANE, ROOM_RELATIONS};
 use crate::sql::statement::KeyRows;
 use crate::sql::store::{Database, Store};
@@ -290,7 +291,7 @@ impl Writes {
         };
         let version = state.version.0.cast_signed();
         let relations = match state.room {
-            Some(_) => ROOM_RELATIONS,
+            Some(_) => ROOM_RELATIONS | archived_flag(state),
             None => i16::from(state.relations.to_byte()),
         };
         let row = entity::Conversation {

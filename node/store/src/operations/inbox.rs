@@ -19,7 +19,7 @@ use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
 use crate::sql::packed::{Packed, conversation_rows, narrow};
 use crate::sql::read;
-use crate::sql::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS};
+use crate::sql::schema::{ARCHIVED, ENCRYPTED, REPLICATED, ROOM_RELATIONS};
 use crate::sql::statement::{KeyRows, join, key_rows};
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -176,6 +176,7 @@ fn decode(key: Key, fields: [i64; 7]) -> Result<Summary, DbErr> {
         timestamp_ns,
         is_replicated: relations & REPLICATED != 0,
         is_encrypted: relations & ENCRYPTED != 0,
+        is_archived: relations & ARCHIVED != 0,
         relationship,
         pinned: own % 2 == 1,
         member_versions: [own / 2, peer_version],

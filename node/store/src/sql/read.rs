@@ -5,7 +5,7 @@ use tim_core::conversation::{ConversationState, EntryKind, Relations};
 use tim_core::id::{Seq, Version};
 
 use crate::sql::decode::{from_columns, result_columns};
-use crate::sql::schema::{ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::schema::{ARCHIVED, ENCRYPTED, REPLICATED, ROOM_RELATIONS, SIGNED};
 
 /// The columns of an entry, in the order that [`crate::sql::entry`] reads.
 pub(crate) const ENTRY_COLUMNS: &str = "m.seq, m.message, m.kind, m.timestamp_ns, m.sealed";
@@ -41,6 +41,7 @@ impl StoredState {
             room: None,
             replica: None,
             key_epoch: 0,
+            is_archived_without_room: false,
         }
     }
 }
@@ -50,6 +51,7 @@ pub(crate) struct StoredRelations {
     pub(crate) direct: Option<Relations>,
     pub(crate) is_replicated: bool,
     pub(crate) is_encrypted: bool,
+    pub(crate) is_archived: bool,
 }
 
 impl StoredRelations {
@@ -63,6 +65,7 @@ from_columns! {
         direct: decode_relations(bits)?,
         is_replicated: bits & REPLICATED != 0,
         is_encrypted: bits & ENCRYPTED != 0,
+        is_archived: bits & ARCHIVED != 0,
     };
 }
 
@@ -73,12 +76,22 @@ pub(crate) fn flags(state: &ConversationState) -> i16 {
         Some(_) => REPLICATED,
         None => 0,
     };
-    replicated | if state.key_epoch == 0 { 0 } else { ENCRYPTED }
+    let encrypted = if state.key_epoch == 0 { 0 } else { ENCRYPTED };
+    replicated | encrypted | archived_flag(state)
+}
+
+/// Returns [`ARCHIVED`] or 0.
+pub(crate) fn archived_flag(state: &ConversationState) -> i16 {
+    let is_archived = match &state.room {
+        Some(room) => room.declared_state().archived,
+        None => state.is_archived_without_room,
+    };
+    if is_archived { ARCHIVED } else { 0 }
 }
 
 /// Decodes the relations of a direct conversation; `None` for a room.
 pub(crate) fn decode_relations(stored: i16) -> Result<Option<Relations>, DbErr> {
-    let stored = stored & !(REPLICATED | ENCRYPTED | SIGNED);
+    let stored = stored & !(REPLICATED | ENCRYPTED | SIGNED | ARCHIVED);
     if stored == ROOM_RELATIONS {
         return Ok(None);
     }

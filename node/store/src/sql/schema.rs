@@ -163,6 +163,10 @@ pub(crate) const ENCRYPTED: i16 = 0x400;
 /// Set in `relations` once a conversation has a row in `tim_signed_event`.
 pub(crate) const SIGNED: i16 = 0x800;
 
+/// Set in `relations` while a declared room is archived, so that lists need not open its sealed row. Only a
+/// declaration of feature level 8 can set it.
+pub(crate) const ARCHIVED: i16 = 0x1000;
+
 /// The change table: the rows that were written in a range while it is being copied. It is a set of keys, not
 /// a log.
 pub(crate) static CHANGE: Table = Table {

@@ -8,7 +8,7 @@ use crate::sql::column::{KeyedId, RowSlot};
 use crate::sql::entity::{self, CONVERSATION, REPLICA};
 use crate::sql::error::StoreError;
 use crate::sql::read::{self, StoredState};
-use crate::sql::schema::{ENCRYPTED, REPLICATED, SIGNED};
+use crate::sql::schema::{ARCHIVED, ENCRYPTED, REPLICATED, SIGNED};
 use crate::sql::transaction::Transaction;
 use crate::tables::{key_epoch, replica};
 
@@ -32,6 +32,7 @@ pub(crate) async fn lock(
         return Ok(None);
     };
     let mut state = row.state();
+    state.is_archived_without_room = row.relations.is_archived;
     if row.relations.is_replicated {
         let key = database.keys().conversation(conversation);
         let stored = replica::find(transaction, placement::slot(&conversation.0), &key).await?;
@@ -74,6 +75,7 @@ pub(crate) async fn lock_plain(
             version: Version(row.version.unsigned_abs()),
             last_timestamp_ns: row.last_timestamp_ns,
             relations: direct.unwrap_or_default(),
+            is_archived_without_room: row.relations & ARCHIVED != 0,
             ..ConversationState::default()
         };
         states.push(Some((state, direct.is_none())));

@@ -451,6 +451,53 @@ async fn declaration_keeps_bans_other_keys_and_higher_revisions() {
 }
 
 #[tim_macros::scenario]
+async fn inbox_has_the_apps_data_and_no_archived_room() {
+    let it = backend::start(1, "").await;
+    api(&it, "PUT", "/accounts", batch(&set(&["alice", "bob"])), 200).await;
+    let declare = async |body: Value, status: u16| api(&it, "PUT", "/rooms/name:order", body, status).await;
+    let list = async |body: Value| api(&it, "POST", "/accounts/name:alice/conversations", body, 200).await;
+    let unread = async || api(&it, "GET", "/accounts/name:alice/unread", NULL, 200).await;
+    let send = async |id: u32| {
+        let message = json!({"id": id, "room": "name:order", "text": "hello"});
+        api(&it, "POST", "/accounts/name:bob/messages", message, 201).await
+    };
+    let extend = json!({"status": "open", "notes": "x".repeat(1_020)});
+    declare(
+        json!({"members": ["name:alice", "name:bob"], "kind": 7, "extend": extend}),
+        201,
+    )
+    .await;
+    send(1).await;
+    let first = list(json!({})).await;
+    let item = &first["conversations"][0];
+    let fields = ["name", "kind", "extend", "extendTruncated"].map(|field| &item[field]);
+    assert_eq!(json!(fields), json!(["order", 7, {"status": "open"}, true]));
+    assert_eq!(
+        unread().await["kinds"],
+        json!([{"kind": 7, "messages": 1, "conversations": 1, "mutedMessages": 0, "mentions": 0}])
+    );
+
+    declare(json!({"extendChanges": {"status": "paid"}}), 200).await;
+    let paid = list(json!({"token": first["token"]})).await;
+    assert_eq!(paid["conversations"][0]["extend"]["status"], "paid");
+
+    declare(json!({"archived": true}), 200).await;
+    send(2).await;
+    let without = list(json!({"token": paid["token"]})).await;
+    assert_eq!(without["conversations"], json!([]));
+    assert_eq!(without["removed"], json!([item["key"]]));
+    assert_eq!(unread().await["messages"], 0);
+    let archive = list(json!({"archived": true})).await;
+    assert_eq!(archive["conversations"][0]["archived"], true);
+
+    declare(json!({"archived": false}), 200).await;
+    let back = list(json!({"token": without["token"]})).await;
+    assert_eq!(back["conversations"][0]["unread"], 2);
+    let emptied = list(json!({"archived": true, "token": archive["token"]})).await;
+    assert_eq!(emptied["removed"], json!([item["key"]]));
+}
+
+#[tim_macros::scenario]
 async fn names_belong_to_a_tenant_and_end_with_it() {
     let [shop, bank] =
         ["shop", "bank"].map(|name| tim_node_admin::new_token(name, Role::Admin).of_tenant(Some(name)));

@@ -218,7 +218,9 @@ async fn previews(alice: &mut User, bob: &mut User) {
     let second = bob.send(picture).await;
     let large = alice.change().await;
     assert_eq!(shown(&large), (Some(&*"€".repeat(85)), 2));
-    assert_eq!(large.preview.unwrap().data_binary, None);
+    let preview = large.preview.unwrap();
+    assert_eq!(preview.data_binary, None);
+    assert_eq!(preview.extend.unwrap()["own"], "key");
 
     bob.send(direct(alice, message::EDIT, "edited", Some(second)))
         .await;

@@ -136,7 +136,7 @@ impl<'a> Scene<'a> {
     }
 
     async fn total(&self) -> UnreadTotal {
-        self.service.lists.unread_total(&self.alice).await.unwrap()
+        self.service.lists.unread_total(&self.alice).await.unwrap().all
     }
 
     fn expected_total(&self) -> UnreadTotal {
@@ -317,7 +317,8 @@ impl<'a> Scene<'a> {
         let promote = move || Handle::current().block_on(snapshot.promote());
         spawn_blocking(promote).await.unwrap();
         eventually("the total of the snapshot", async || {
-            self.service.lists.unread_total(&self.alice).await == Ok(expected)
+            let totals = self.service.lists.unread_total(&self.alice).await;
+            totals.is_ok_and(|totals| totals.all == expected)
         })
         .await;
     }

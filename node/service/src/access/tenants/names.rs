@@ -191,6 +191,7 @@ pub(in crate::access) fn of_request(
         message_id: _,
         offset: _,
         include_hidden: _,
+        archived: _,
         unlisted: _,
         allow_partial: _,
         mention_everyone: _,

@@ -141,6 +141,8 @@ wire_struct! {
         optional 73 "checkpoint" checkpoint: String,
         /// `putKeys`: those of `displaced` whose vaults the new one includes.
         optional 74 "merged" merged: Vec<String>,
+        /// `conversations`: whether to list the archived rooms in place of all other conversations.
+        optional 80 "archived" archived: bool,
         /// `history`: whether a message with many reactions may list only a few, and have `moreReactions`.
         optional 90 "countReactions" count_reactions: bool,
     }

@@ -1,5 +1,7 @@
 //! Responses and events of command 98.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use super::directory::{TimDirectory, TimOpenRoom, TimPerson};
@@ -168,6 +170,16 @@ wire_struct! {
         optional 27 "markedUnread" marked_unread: bool,
         /// The pause that the room demands between two messages of a member who is no moderator.
         optional 28 "slowModeSeconds" slow_mode_seconds: i32,
+        /// The backend's name for a declared room.
+        optional 29 "name" name: String,
+        /// The room's application-defined number.
+        optional 30 "kind" kind: i64,
+        /// The room's application-defined strings: the smallest entries that fit into 1 KiB.
+        optional 31 "extend" extend: BTreeMap<String, String>,
+        /// Set if `extend` lacks entries. The room's details have them all.
+        optional 32 "extendTruncated" extend_truncated: bool,
+        /// Set if the backend has archived the room.
+        optional 33 "archived" archived: bool,
     }
 }
 

@@ -294,6 +294,7 @@ fn read_states(
             room: None,
             replica: None,
             key_epoch: 0,
+            is_archived_without_room: false,
         };
         loaded.states.insert(place, state);
     }
