@@ -3,7 +3,7 @@
 
 use super::OrProblem;
 use super::body::{Params, Path};
-use super::identifiers::AccountIdentifier;
+use super::identifiers::{AccountIdentifier, RoomIdentifier};
 use crate::access::{AccountRef, Actor, ActorWithPeer, Admin, Caller, Concerned, RoomRef};
 use crate::operations::rooms;
 use crate::problem::Problem;
@@ -16,6 +16,7 @@ use tim_core::id::{AccountId, Mid};
 use tim_node_service::history::{HistoryScope, PageRange};
 use tim_wire::extension::TimHistoryItem;
 use tim_wire::extension::message::{DISPLAYED_AUTHOR, VISIBLE_TO};
+use tim_wire::structs::message_kind;
 use utoipa::{IntoParams, ToSchema};
 
 /// Default page size.
@@ -48,6 +49,9 @@ pub(super) struct Message {
     /// Account ID of the sender. In a message of the backend, the account to display, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     from: Option<AccountIdentifier>,
+    /// The room within which a direct message was sent, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    room: Option<RoomIdentifier>,
     /// Set if the sender is a bot account.
     #[serde(skip_serializing_if = "Option::is_none")]
     bot: Option<bool>,
@@ -140,8 +144,13 @@ pub(super) fn shown(item: TimHistoryItem) -> Message {
     };
     let displayed = of_backend(DISPLAYED_AUTHOR);
     let visible_to = of_backend(VISIBLE_TO).map(|member| vec![member]);
+    let room = message
+        .room_tid
+        .as_ref()
+        .filter(|_| message.ms_type == message_kind::DIRECT);
     Message {
         number: message.mid.unwrap_or_default(),
+        room: room.map(|room| room.node.clone().into()),
         bot: message.is_from_bot().then_some(true),
         backend: is_by_backend.then_some(true),
         visible_to,

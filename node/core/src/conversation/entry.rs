@@ -289,6 +289,10 @@ impl Entry {
         }
     }
 
+    /// The `sender_class` of an imported message of the backend that is silent. Its key cannot have
+    /// [the mark](MessageKey::silenced), because other records find it by its ID in the source alone.
+    pub const SILENT_IMPORT: DeviceClass = DeviceClass(1);
+
     /// Returns whether the backend has posted it to a room.
     #[must_use]
     pub fn is_by_backend(&self) -> bool {
@@ -311,7 +315,9 @@ impl Entry {
     /// Returns whether a message can be unread for `account`, and wake its devices.
     #[must_use]
     pub fn notifies(&self, account: &AccountId) -> bool {
-        let is_silent = self.sender.is_reserved() && self.key == self.key.silenced();
+        let is_marked = self.key == self.key.silenced()
+            || (self.is_imported() && self.sender_class == Self::SILENT_IMPORT);
+        let is_silent = self.sender.is_reserved() && is_marked;
         self.is_for(account) && !is_silent
     }
 

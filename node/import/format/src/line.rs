@@ -97,7 +97,25 @@ fn described(error: &serde_json::Error) -> String {
     text
 }
 
+/// Checks the fields that depend on whether an account or the backend has sent a message.
+fn check_sender(message: &Message) -> Result<(), &'static str> {
+    if message.backend {
+        if message.to.is_some() || message.file.is_some() {
+            return Err("backend: such a message has neither `to` nor `file`; remove them");
+        }
+    } else if message.from.is_none() {
+        return Err("missing field `from`");
+    } else if message.silent || message.visible_to.is_some() {
+        return Err("`silent` and `visibleTo` need `backend`; set it, or remove them");
+    }
+    if message.visible_to.is_some() && !message.reactions.is_empty() {
+        return Err("reactions: a message with `visibleTo` has none; remove them");
+    }
+    Ok(())
+}
+
 fn addressed(message: Box<Message>) -> Result<Record, String> {
+    check_sender(&message)?;
     let has_more_than_text = [
         message.room.is_some(),
         message.data.is_some(),
@@ -228,7 +246,7 @@ mod tests {
             (r#""1970-01-01T00:00:01Z""#, 1_000_000_000),
         ] {
             let message = message(&format!(r#""sentAt":{time},"data":"AAE=""#)).unwrap();
-            assert_eq!((message.id.as_str(), &message.from), ("7", &Id::Number(-5)));
+            assert_eq!((message.id.as_str(), &message.from), ("7", &Some(Id::Number(-5))));
             assert_eq!(
                 (message.sent_at, &message.data),
                 (Time(nanoseconds), &Some(vec![0, 1]))

@@ -58,7 +58,10 @@ impl Record {
             Self::Block(block) => ([Some(&block.account), Some(&block.peer)], None),
             Self::Room(room) => ([room.founder.as_ref(), None], Some(&room.room)),
             Self::Member(member) => ([Some(&member.account), None], Some(&member.room)),
-            Self::Message(message) => ([Some(&message.from), message.to.as_ref()], message.room.as_ref()),
+            Self::Message(message) => (
+                [message.from.as_ref(), message.to.as_ref()],
+                message.room.as_ref(),
+            ),
             Self::Read(read) => ([Some(&read.account), read.peer.as_ref()], read.room.as_ref()),
         }
     }
@@ -350,8 +353,10 @@ pub struct Message {
     /// The source's ID, unique in the conversation. A repeated import skips the IDs that are stored.
     #[serde(deserialize_with = "source_id")]
     pub id: String,
-    /// The sender, who need not be a friend or member any more.
-    pub from: Id,
+    /// The sender, who need not be a friend or member any more. With `backend`, it is the account to display,
+    /// and optional.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<Id>,
     /// The recipient. With `room`, the message is a private one between two members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<Id>,
@@ -397,6 +402,15 @@ pub struct Message {
     /// Whether it is the notice of a friend request, which is not part of history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub friend_request: bool,
+    /// Whether the backend has posted it to a room.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub backend: bool,
+    /// Whether a message of the backend is never unread.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub silent: bool,
+    /// The only member who can read a message of the backend.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub visible_to: Option<Id>,
 }
 
 /// A reaction to a [`Message`].

@@ -233,7 +233,7 @@ fn message(scheme: &Scheme, row: &Row) -> Result<Box<Message>, String> {
     };
     Ok(Box::new(Message {
         id: message_id(row),
-        from: Id::Text(stored.from_tid.ok_or("it has no sender")?.node),
+        from: Some(Id::Text(stored.from_tid.ok_or("it has no sender")?.node)),
         to: to.map(|tid| Id::Text(tid.node)),
         room: room.map(|tid| Id::Text(tid.node)),
         sent_at: Time(stored.timestamp.unwrap_or(row.integer(column::TIME))),
@@ -248,6 +248,9 @@ fn message(scheme: &Scheme, row: &Row) -> Result<Box<Message>, String> {
         reactions: Vec::new(),
         edited_at: None,
         friend_request: false,
+        backend: false,
+        silent: false,
+        visible_to: None,
     }))
 }
 

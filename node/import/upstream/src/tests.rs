@@ -221,14 +221,15 @@ impl Reading {
                 (format!("member {room} {account}"), format!("{:?}", it.role))
             }
             Record::Message(it) => {
-                let pair = it.to.iter().map(|to| self.pair(&it.from, to));
+                let from = it.from.as_ref().unwrap();
+                let pair = it.to.iter().map(|to| self.pair(from, to));
                 let parts: Vec<_> = pair.chain(it.room.iter().map(|room| self.name(room))).collect();
                 let data = it.data.as_ref().map(|data| format!("{data:?}"));
                 let content = it.text.clone().or(data).unwrap_or_default();
                 assert_eq!(self.names.insert(it.id.clone(), content.clone()), None);
                 (
                     format!("message {}", parts.join(" in ")),
-                    format!("{} {content}", self.name(&it.from)),
+                    format!("{} {content}", self.name(from)),
                 )
             }
             Record::Read(it) => {

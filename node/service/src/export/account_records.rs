@@ -182,6 +182,11 @@ pub(super) fn entry(account: &AccountId, what: &Listed, entry: &Entry) -> Value 
     record["target"] = json!(content.mid.filter(|_| has_target));
     record["encrypted"] = json!(is_encrypted(&content));
     record["attachment"] = json!(attachment(&content));
+    if matches!(entry.kind, EntryKind::Message | EntryKind::Application)
+        && let Some(room) = &content.room_tid
+    {
+        record["room"] = json!(room.node);
+    }
     let message = records::message(entry, content);
     let extra = message.extra.map(|extra| {
         BTreeMap::from_iter(

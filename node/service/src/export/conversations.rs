@@ -273,6 +273,7 @@ impl Output<'_> {
                         .reactions
                         .keys()
                         .chain([&entry.sender])
+                        .chain(&entry.audience)
                         .cloned(),
                 );
             }
@@ -303,15 +304,23 @@ impl Output<'_> {
         Ok(views)
     }
 
-    /// Returns a message's content, or the warning if it is left out. Its sender must have been met.
+    /// Returns a message's content, or the warning if it is left out. Its sender and audience must have been
+    /// met.
     pub(super) fn content(
         &self,
         entry: &Entry,
         annotated: &Annotated,
     ) -> Result<TimHistoryItem, Option<&'static str>> {
-        match (self.party(&entry.sender), item(entry, annotated, &entry.sender)) {
-            // An import could restore neither their mark nor their audience.
-            _ if entry.is_by_backend() => Err(Some("messages left out because the backend has posted them")),
+        let is_live = |member: &AccountId| self.party(member) == Party::Live;
+        let sender = if !entry.is_by_backend() {
+            self.party(&entry.sender)
+        } else if entry.audience.iter().all(is_live) {
+            Party::Live
+        } else {
+            // The deletion of its only reader erases it.
+            Party::Erased
+        };
+        match (sender, item(entry, annotated, &entry.sender)) {
             (Party::Erased, _) => Err(None),
             (Party::Foreign, _) => Err(Some("messages left out because the sender has another domain")),
             (_, None) => Err(Some("messages left out because they are damaged")),
@@ -350,7 +359,17 @@ impl Output<'_> {
         if has_file {
             record.file = self.file(entry).await?;
         }
-        self.declare(&entry.sender);
+        if !entry.is_by_backend() {
+            self.declare(&entry.sender);
+        } else if let Some(displayed) = records::mark_as_backend(&mut record, entry) {
+            if self.party(&displayed) == Party::Foreign {
+                self.meet(BTreeSet::from([displayed.clone()])).await?;
+            }
+            // The message is the backend's, so it outlasts the account that it displays.
+            if self.party(&displayed) == Party::Live {
+                record.from = Some(records::id(displayed.as_str()));
+            }
+        }
         match between {
             Between::Members(room) => record.room = Some(records::id(room.as_str())),
             Between::Accounts(one, other) => {

@@ -341,8 +341,11 @@ impl Output<'_> {
             if messages.is_empty() {
                 return Ok(None);
             }
-            let senders = BTreeSet::from_iter(messages.iter().map(|(entry, _)| entry.sender.clone()));
-            self.meet(senders).await?;
+            let mut parties = BTreeSet::new();
+            for (entry, _) in &messages {
+                parties.extend(entry.audience.iter().chain([&entry.sender]).cloned());
+            }
+            self.meet(parties).await?;
             for (entry, annotated) in &messages {
                 let mid = entry.mid();
                 if self.content(entry, annotated).is_ok() {

@@ -17,7 +17,8 @@ use tim_import_format::{
     self as format, FriendshipState, Id, MemberRole, MessageRange, Profile, Record, Time,
 };
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REPLY_TO,
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, DISPLAYED_AUTHOR, REPLY_TO, SILENT,
+    VISIBLE_TO,
 };
 use tim_wire::{IdScheme, TimMessage};
 
@@ -215,7 +216,7 @@ pub(super) fn message(entry: &Entry, content: TimMessage) -> format::Message {
     ];
     format::Message {
         id: entry.mid().0.to_string(),
-        from: id(entry.sender.as_str()),
+        from: Some(id(entry.sender.as_str())),
         to: None,
         room: content.room_tid.map(|room| Id::Text(room.node)),
         sent_at: Time(entry.timestamp_ns),
@@ -230,5 +231,22 @@ pub(super) fn message(entry: &Entry, content: TimMessage) -> format::Message {
         reactions: Vec::new(),
         edited_at: None,
         friend_request: false,
+        backend: false,
+        silent: false,
+        visible_to: None,
     }
+}
+
+/// Turns the server's keys in a message of the backend into fields. Returns the account that it displays,
+/// which the caller may put into `from`.
+pub(super) fn mark_as_backend(record: &mut format::Message, entry: &Entry) -> Option<AccountId> {
+    let value = |key: &str| record.extend.as_ref().and_then(|extend| extend.get(key));
+    let displayed = value(DISPLAYED_AUTHOR).and_then(|text| AccountId::new(text).ok());
+    let is_silent = value(SILENT).is_some();
+    record.from = None;
+    record.backend = true;
+    record.silent = is_silent;
+    record.visible_to = entry.audience.first().map(|member| id(member.as_str()));
+    record.extend = without(record.extend.take(), &[DISPLAYED_AUTHOR, SILENT, VISIBLE_TO]);
+    displayed
 }

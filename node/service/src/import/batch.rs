@@ -441,10 +441,13 @@ impl<'a> Batch<'a> {
         let store = importer.runtime.databases.store();
         let quoted = record.reply_to.as_deref();
         let reply_to = quoted.map(|id| import::key(store, &addressed.conversation, id));
-        if self.mode != Mode::Apply {
+        if self.mode != Mode::Apply
+            && !record.backend
+            && let Some(from) = &record.from
+        {
             self.senders
                 .entry(addressed.sender.clone())
-                .or_insert_with(|| record.from.clone());
+                .or_insert_with(|| from.clone());
         }
         let most = self.rules().reactions_max();
         let reactions = addressed.reactions(&self.resolver, references, &record.reactions, most)?;
@@ -459,8 +462,8 @@ impl<'a> Batch<'a> {
         match (&addressed.to, &addressed.room) {
             (None, Some(room)) => {
                 let group = self.room_group(room);
-                for author in authors.iter().chain([&addressed.sender]) {
-                    group.list_room(author, room);
+                for account in authors.iter().chain(addressed.owner()) {
+                    group.list_room(account, room);
                 }
                 group.push(Some(index), change);
             }

@@ -5,6 +5,7 @@ use super::resolver::{References, Resolver, Stop};
 use crate::attachments::ImportedFile;
 use crate::attachments::description::{file_name, media_type};
 use crate::command::Body;
+use crate::send::backend::{BACKEND_LEVEL, Posting};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::conversation::import::Rules;
@@ -16,8 +17,8 @@ use tim_node_runtime::clock;
 use tim_node_runtime::session::Envelope;
 use tim_store::import::{self, ImportOptions};
 use tim_wire::extension::message::{
-    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, REACTION, REACTION_BYTES_MAX,
-    REPLY_TO,
+    ATTACHMENT, ATTACHMENT_NAME, ATTACHMENT_SIZE, ATTACHMENT_TYPE, BOT, DISPLAYED_AUTHOR, REACTION,
+    REACTION_BYTES_MAX, REPLY_TO,
 };
 use tim_wire::structs::{message_kind, operation};
 use tim_wire::{Tid, TimMessage};
@@ -39,6 +40,8 @@ pub(super) struct Addressed {
     pub(super) to: Option<AccountId>,
     pub(super) room: Option<RoomId>,
     pub(super) file: Option<ImportedFile>,
+    /// Set for a message of the backend.
+    posting: Option<Box<Posting>>,
 }
 
 /// Returns a time in Unix nanoseconds, unless it cannot be that of a past event.
@@ -65,13 +68,52 @@ fn description(file: &Attachment) -> Result<(String, String), String> {
     both.map_err(|error| format!("file.{error}"))
 }
 
+/// Resolves the fields of a message of the backend.
+fn posting(
+    importer: &Importer,
+    resolver: &Resolver,
+    references: &mut References,
+    (message, room): (&Message, RoomId),
+) -> Result<Posting, Stop> {
+    let store = importer.runtime.databases.store();
+    if store.features().level() < BACKEND_LEVEL {
+        let reason =
+            "backend: it needs feature level 8; finish the upgrade, and remove upgrade.hold_feature_level";
+        return Err(reason.to_owned().into());
+    }
+    if message.visible_to.is_some() && store.topology().is_some() {
+        let reason = "visibleTo: it is not available with several data centres; leave the record out";
+        return Err(reason.to_owned().into());
+    }
+    let from = match message
+        .from
+        .as_ref()
+        .map(|from| resolver.author(references, "from", from))
+    {
+        // The message outlasts the account that it displays.
+        Some(Err(Stop::Skipped(_))) => None,
+        from => from.transpose()?,
+    };
+    let reader = message.visible_to.as_ref();
+    let reader = reader.map(|reader| resolver.account(references, "visibleTo", reader));
+    Ok(Posting {
+        room,
+        from,
+        is_silent: message.silent,
+        visible_to: reader.transpose()?,
+    })
+}
+
 pub(super) fn address(
     importer: &Importer,
     resolver: &Resolver,
     references: &mut References,
     message: &Message,
 ) -> Result<Addressed, Stop> {
-    let sender = resolver.author(references, "from", &message.from)?;
+    let sender = match &message.from {
+        Some(from) if !message.backend => resolver.author(references, "from", from)?,
+        _ => AccountId::system(),
+    };
     let to = message.to.as_ref().map(|to| resolver.recipient(references, to));
     let to = to.transpose()?;
     if to.as_ref().is_some_and(|to| resolver.is_deleted(to)) && resolver.is_deleted(&sender) {
@@ -83,6 +125,9 @@ pub(super) fn address(
         None => resolver.room(references, room),
     });
     let room = room.transpose()?;
+    let of_backend = room.as_ref().filter(|_| message.backend);
+    let posting = of_backend.map(|room| posting(importer, resolver, references, (message, room.clone())));
+    let posting = posting.transpose()?.map(Box::new);
     let conversation = match &room {
         Some(room) if to.is_none() => placement::room_conversation(room),
         _ => placement::direct_conversation(&sender, to.as_ref().unwrap_or(&sender)),
@@ -105,12 +150,22 @@ pub(super) fn address(
         to,
         room,
         file,
+        posting,
     })
 }
 
 impl Addressed {
+    /// Returns the account whose deletion erases the message.
+    pub(super) fn owner(&self) -> Option<&AccountId> {
+        match &self.posting {
+            Some(posting) => posting.visible_to.as_ref(),
+            None => Some(&self.sender),
+        }
+    }
+
     /// Returns the entry without a position.
     pub(super) fn entry(&self, timestamp_ns: i64, body: Bytes) -> Entry {
+        let posting = self.posting.as_deref();
         Entry {
             seq: Seq(0),
             mid: None,
@@ -121,10 +176,14 @@ impl Addressed {
             },
             key: self.key,
             sender: self.sender.clone(),
-            sender_class: DeviceClass(0),
+            sender_class: if posting.is_some_and(|posting| posting.is_silent) {
+                Entry::SILENT_IMPORT
+            } else {
+                DeviceClass(0)
+            },
             client_id: None,
             timestamp_ns,
-            audience: Vec::new(),
+            audience: Vec::from_iter(posting.and_then(|posting| posting.visible_to.clone())),
             body,
         }
     }
@@ -215,6 +274,9 @@ impl Addressed {
             Body::validated(given, self.room.as_ref())
         };
         let mut message = *validated.map_err(|error| error.to_string())?.0;
+        if let Some(posting) = &self.posting {
+            posting.mark(&mut message);
+        }
         if self.is_bot {
             message
                 .extend
@@ -270,7 +332,7 @@ fn is_same(stored: &Bytes, wanted: &Bytes) -> bool {
     let content = |body: &Bytes| {
         let mut message = Envelope::open(body).and_then(Envelope::message).ok()?;
         let extend = message.extend.get_or_insert_default();
-        extend.retain(|key, _| ![ATTACHMENT_SIZE, BOT, REPLY_TO].contains(&key.as_str()));
+        extend.retain(|key, _| ![ATTACHMENT_SIZE, BOT, DISPLAYED_AUTHOR, REPLY_TO].contains(&key.as_str()));
         Some(message)
     };
     stored == wanted || content(stored) == content(wanted)

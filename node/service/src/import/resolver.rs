@@ -227,13 +227,14 @@ impl Resolver {
             if let Record::Member(member) = record {
                 members.push(member.clone());
             }
-            let reactions = match record {
-                Record::Message(message) => &message.reactions[..],
-                _ => &[],
+            let (reactions, reader) = match record {
+                Record::Message(message) => (message.reactions.as_slice(), message.visible_to.as_ref()),
+                _ => (&[][..], None),
             };
             for id in accounts
                 .into_iter()
                 .flatten()
+                .chain(reader)
                 .chain(reactions.iter().map(|reaction| &reaction.account))
             {
                 if !names.contains_key(id) {
@@ -388,7 +389,7 @@ impl Resolver {
     pub(super) fn conversation(&self, message: &tim_import_format::Message) -> Option<ConversationId> {
         let account = |id: &Id| Some(self.names.get(id)?.as_ref().ok()?.id.clone());
         Some(match &message.to {
-            Some(to) => placement::direct_conversation(&account(&message.from)?, &account(to)?),
+            Some(to) => placement::direct_conversation(&account(message.from.as_ref()?)?, &account(to)?),
             None => placement::room_conversation(self.room_ids.get(message.room.as_ref()?)?.as_ref().ok()?),
         })
     }

@@ -21,7 +21,7 @@ use tim_wire::structs::{message_kind, operation};
 use tim_wire::{ErrorCode, TimMessage};
 
 /// An earlier node refuses the sender, and would deliver a message for one member to all.
-const BACKEND_LEVEL: FeatureLevel = FeatureLevel(8);
+pub(crate) const BACKEND_LEVEL: FeatureLevel = FeatureLevel(8);
 
 /// Where and how the backend posts a message.
 #[derive(Debug)]
@@ -56,17 +56,22 @@ impl Posting {
         message.ms_type = message_kind::ROOM;
         message.od_type = operation::NORMAL;
         let mut body = Body::validated(message, Some(&self.room))?;
+        self.mark(&mut body.0);
+        Ok(body)
+    }
+
+    /// Adds the server's keys to a validated message.
+    pub(crate) fn mark(&self, message: &mut TimMessage) {
         for (key, value) in [
             (DISPLAYED_AUTHOR, self.from.as_ref().map(AccountId::as_str)),
             (SILENT, self.is_silent.then_some("1")),
             (VISIBLE_TO, self.visible_to.as_ref().map(AccountId::as_str)),
         ] {
             if let Some(value) = value {
-                let extend = body.0.extend.get_or_insert_default();
+                let extend = message.extend.get_or_insert_default();
                 extend.insert(key.to_owned(), value.to_owned());
             }
         }
-        Ok(body)
     }
 }
 

@@ -11,6 +11,7 @@ mod reactions;
 mod reader;
 mod search;
 mod walk;
+mod withholding;
 
 use tim_core::conversation::{Entry, EntryKind, Replica, Windows};
 use tim_core::id::{ConversationId, Epoch, Mid, Seq};
@@ -20,7 +21,7 @@ use tim_core::placement;
 use crate::sql::entity::CONVERSATION;
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
-use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES, Page, Piece, Reading};
+use crate::sql::log::{self, Allowance, Content, MAX_ENTRIES, Piece, Reading};
 use crate::sql::schema::REPLICATED;
 use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
@@ -29,6 +30,7 @@ use events::{entry_by_mid_in, event_filter, filtered_event_page};
 use forward::page_after;
 use search::MomentSearch;
 use walk::Walk;
+use withholding::Withholding;
 
 pub use annotated::{AnnotatedPage, PageShape, annotated_page, existing_messages, messages_by_mid};
 pub(crate) use events::event_page;
@@ -180,6 +182,7 @@ async fn page_in(
     if let Some(windows) = &visibility.windows {
         walk.restrict_to(windows);
     }
+    let mut withholding = Withholding::new(visibility);
     while entries.len() < limit
         && let Some((after, until)) = walk.next_piece()
     {
@@ -189,8 +192,9 @@ async fn page_in(
             until,
         };
         let allowance = query.remaining(&entries, bytes, least);
-        let mut page = transaction.page(&query.conversation, piece, allowance).await?;
-        let withheld_until = withhold(&mut page, visibility);
+        let asked = withholding.widened(allowance);
+        let mut page = transaction.page(&query.conversation, piece, asked).await?;
+        let withheld_until = withholding.apply(&mut page, allowance);
         if let Some(last) = withheld_until {
             walk.resume_before(last);
         } else if let Some(last) = page.entries.last()
@@ -215,20 +219,6 @@ async fn page_in(
     }
     let is_cut = entries.len() == limit;
     Ok((entries, is_cut))
-}
-
-/// Removes the messages for other members from a page. If it had any, returns the position of its last entry,
-/// from which the caller must read on: they must neither shorten the result nor reveal their size.
-fn withhold(page: &mut Page, visibility: &Visibility) -> Option<Seq> {
-    let last = page.entries.last()?.seq;
-    let count = page.entries.len();
-    page.entries.retain(|entry| !visibility.withholds(entry));
-    if page.entries.len() == count {
-        return None;
-    }
-    page.bytes = page.entries.iter().map(|entry| entry.body.len()).sum();
-    page.is_full = false;
-    Some(last)
 }
 
 /// Returns a conversation's newest entry and, if it is replicated, its replica.

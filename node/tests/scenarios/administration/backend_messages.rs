@@ -4,7 +4,9 @@
 
 use crate::support::administered::Administered;
 use crate::support::person::{ROOM_HISTORY, texts};
-use crate::support::{TestCluster, http, sqlite};
+use crate::support::raw::DOMAIN;
+use crate::support::receiver::Receiver;
+use crate::support::{TestCluster, eventually, http, sqlite};
 use serde_json::{Value, json};
 use tim_wire::extension::message::DISPLAYED_AUTHOR;
 
@@ -161,7 +163,15 @@ async fn backend_passes_the_limits_of_members_and_owns_its_messages() {
 async fn message_for_one_member_reaches_no_other() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
     cluster.storage = "pack_after_days = 30\n";
-    let mut order = Order::start(cluster, "").await;
+    let receiver = Receiver::start().await;
+    let key = cluster.directory.path().join("webhook.secret");
+    std::fs::write(&key, "only the two of us know").unwrap();
+    let webhooks = format!(
+        "[webhooks]\nurl = \"http://127.0.0.1:{}/hook\"\nsecret_file = \"{}\"\nevents = [\"message.sent\"]",
+        receiver.port,
+        key.display()
+    );
+    let mut order = Order::start(cluster, &webhooks).await;
     order.post(json!({"id": 1, "text": "public"})).await;
     let mut online = order.it.cluster.login(0, "support").await;
     online.offline().await;
@@ -178,6 +188,17 @@ async fn message_for_one_member_reaches_no_other() {
     }
 
     let number = &warning["number"];
+    let reported = |receiver: &Receiver| {
+        let mut events = receiver.events().into_iter();
+        events.find(|event| event["message"]["mid"] == *number)
+    };
+    receiver
+        .until("the webhook has it", |receiver| reported(receiver).is_some())
+        .await;
+    let event = reported(&receiver).unwrap();
+    assert_eq!(event["message"]["visibleTo"], json!([order.buyer]));
+    assert!(!event.to_string().contains(&order.seller), "{event}");
+
     let room = order.room.clone();
     let reaction = format!("history/{number}/reaction");
     assert_eq!(
@@ -243,6 +264,67 @@ async fn message_for_one_member_reaches_no_other() {
         history.reverse();
         assert_eq!(history, expected, "{name}");
     }
+}
+
+#[tim_macros::scenario]
+async fn export_and_import_keep_the_mark_the_silence_and_the_audience() {
+    let derived = "[accounts]\nids = \"derived\"\n";
+    let order = Order::start(TestCluster::prepare(1, &["d0"]), derived).await;
+    let Order {
+        it,
+        room,
+        support,
+        buyer,
+        seller,
+    } = &order;
+    let card = order
+        .post(json!({"id": 1, "from": support, "text": "Shipped", "silent": true}))
+        .await;
+    order
+        .post(json!({"id": 2, "text": SECRET, "visibleTo": [buyer]}))
+        .await;
+    eventually("the export has the accounts and the room", async || {
+        let records = it.export_tenant(DOMAIN).await;
+        let count = |kind: &str| records.iter().filter(|record| record["type"] == kind).count();
+        (count("account"), count("room")) == (3, 1)
+    })
+    .await;
+    let records = it.export_tenant(DOMAIN).await;
+    let copy = Box::pin(Administered::start(1, derived)).await;
+    // An import can be repeated.
+    for _ in 0..2 {
+        copy.import_all(&records).await;
+    }
+
+    let fields = ["backend", "from", "visibleTo", "text", "extend"];
+    for (account, count, unread) in [(buyer, 2, 1), (seller, 1, 0)] {
+        let path = format!("/accounts/{account}/rooms/{room}/history");
+        let before = it.must("GET", &path, Value::Null).await;
+        let after = copy.must("GET", &path, Value::Null).await;
+        assert_eq!(after["messages"].as_array().unwrap().len(), count, "{after}");
+        for index in 0..count {
+            let of = |page: &Value| fields.map(|field| page["messages"][index][field].clone());
+            assert_eq!(of(&after), of(&before));
+        }
+        let read = json!({"type": "read", "account": account, "room": room, "firstUnread": card["number"]});
+        copy.import_all(&[read]).await;
+        let path = format!("/accounts/{account}/unread");
+        assert_eq!(copy.must("GET", &path, Value::Null).await["messages"], unread);
+    }
+}
+
+#[tim_macros::scenario]
+async fn direct_message_within_a_room_names_the_room() {
+    let order = Order::start(TestCluster::prepare(1, &["d0"]), "").await;
+    let warning = json!({"id": 1, "room": order.room, "peer": order.buyer, "text": SECRET});
+    let path = format!("/accounts/{}/messages", order.support);
+    let sent = order.it.must("POST", &path, warning).await;
+    assert_eq!(sent["message"]["room"], json!(order.room));
+    let path = format!("/accounts/{}/export", order.support);
+    let page = order.it.must("GET", &path, Value::Null).await;
+    let mut lines = page["lines"].as_str().unwrap().lines();
+    let line = lines.find(|line| line.contains(SECRET)).unwrap();
+    assert!(line.contains(&order.room), "{line}");
 }
 
 #[tim_macros::scenario]

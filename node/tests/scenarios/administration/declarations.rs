@@ -446,6 +446,10 @@ async fn declaration_keeps_bans_other_keys_and_higher_revisions() {
         "{refused}"
     );
     assert_eq!(send(1).await.0, 200, "a retry passes");
+    for id in 1..=2 {
+        let card = json!({"id": id, "text": "The backend does not wait."});
+        api(&it, "POST", &format!("{path}/messages"), card, 201).await;
+    }
     api(&it, "PUT", path, json!({"moderators": ["name:alice"]}), 200).await;
     assert_eq!(send(2).await.0, 201);
 }

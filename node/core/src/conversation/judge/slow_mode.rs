@@ -15,7 +15,8 @@ impl Decider<'_> {
         };
         let sender = &submission.sender;
         let pause_ms = room.declared_state().slow_mode_seconds.saturating_mul(1_000);
-        if pause_ms == 0 || room.rank(sender) > Rank::Plain || submission.key.is_by_administrator() {
+        let is_backend = sender.is_reserved() || submission.key.is_by_administrator();
+        if pause_ms == 0 || is_backend || room.rank(sender) > Rank::Plain {
             return Ok(());
         }
         let in_batch = self.fresh.iter().rev().find(|entry| {

@@ -4,9 +4,10 @@ use tim_core::conversation::{Entry, Replica, Window};
 use tim_core::id::{Mid, Seq};
 use tim_core::inbox::Visibility;
 
+use super::HistoryQuery;
 use super::events::{event_filter, filtered_event_page};
 use super::walk::MOST_PLACES;
-use super::{HistoryQuery, withhold};
+use super::withholding::Withholding;
 use crate::sql::error::StoreError;
 use crate::sql::log::{Allowance, Page, Piece, Reading};
 use crate::sql::transaction::Transaction;
@@ -66,6 +67,7 @@ pub(super) async fn page_after(
     let windows = visibility.windows.as_ref();
     let mut position = Seq(after.0).max(visibility.cleared.last_seq());
     let mut has_skipped_expired = false;
+    let mut withholding = Withholding::new(visibility);
     for window in windows.map_or(&everything[..], |windows| windows.as_slice()) {
         let end = window.until.map_or(base, |until| until.min(base));
         position = position.max(window.after);
@@ -76,8 +78,9 @@ pub(super) async fn page_after(
                 until: end.min(Seq(position.0 + MOST_PLACES)),
             };
             let allowance = found.remaining();
-            let mut page = transaction.page(conversation, piece, allowance).await?;
-            let withheld_until = withhold(&mut page, visibility);
+            let asked = withholding.widened(allowance);
+            let mut page = transaction.page(conversation, piece, asked).await?;
+            let withheld_until = withholding.apply(&mut page, allowance);
             let last = found.add(page).map(|last| last.seq);
             position = withheld_until.or(last).unwrap_or(piece.until);
             // Only a page that begins without any message pays for this query.

@@ -195,6 +195,7 @@ impl Key {
                     &it.text, &it.data, it.udtype, it.udshow, &it.extend, &it.extra, &it.file,
                 );
                 let state = (&it.reply_to, &it.reactions, it.edited_at, it.friend_request);
+                let state = (state, it.backend, it.silent, &it.visible_to);
                 key.part = it.sent_at.0;
                 key.rank = it.id.parse().unwrap_or(i64::MAX);
                 key.claims
