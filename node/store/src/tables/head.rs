@@ -10,9 +10,9 @@ use crate::sql::entity::{self, MESSAGE};
 use crate::sql::error::StoreError;
 use crate::sql::keys::RowKey;
 use crate::sql::param::params;
-use crate::sql::schema::{ENCRYPTED, LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
+use crate::sql::schema::{ARCHIVED, ENCRYPTED, LANE, REPLICATED, ROOM_RELATIONS, SIGNED};
 use crate::sql::transaction::Transaction;
-use crate::tables::replica;
+use crate::tables::{replica, room};
 
 /// The conversation's other rows are replaced only by higher versions, and some commits raise the version
 /// without an entry. A rebuilt row therefore skips far more versions than can have followed its last entry.
@@ -36,12 +36,19 @@ pub(crate) async fn rebuilt_row(
     let Some((seq, timestamp_ns, version)) = last else {
         return Ok(None);
     };
-    let relations = match stored {
+    let mut relations = match stored {
         Some(row) if row.head >= seq => return Ok(None),
         Some(row) if row.head > 0 => row.relations,
         // Refusing a retry creates a row without entries, which knows as little as none.
         _ => derived_relations(transaction, key).await?,
     };
+    if relations & ROOM_RELATIONS != 0 {
+        // The entries that the row has missed may have archived the room, or brought it back.
+        relations &= !ARCHIVED;
+        if is_archived(transaction, key).await? {
+            relations |= ARCHIVED;
+        }
+    }
     Ok(Some(entity::Conversation {
         slot: RowSlot(key.0),
         conversation: KeyedId(key.1),
@@ -50,6 +57,15 @@ pub(crate) async fn rebuilt_row(
         relations,
         version: version.max(stored.map_or(0, |row| row.version)) + SKIPPED_VERSIONS,
     }))
+}
+
+/// Returns whether a room's own row says that it is archived. An unreadable one does not stop the repair.
+async fn is_archived(transaction: &Transaction, key: (Slot, RowKey)) -> Result<bool, StoreError> {
+    let Some(row) = transaction.find::<entity::Room>(key).await? else {
+        return Ok(false);
+    };
+    let decoded = room::decode(&transaction.database, &key.1, row.sealed);
+    Ok(decoded.is_ok_and(|room| room.declared_state().archived))
 }
 
 /// Returns the flags that follow from the conversation's other rows. A direct conversation gets no
