@@ -456,7 +456,7 @@ async fn declaration_keeps_bans_other_keys_and_higher_revisions() {
 
 #[tim_macros::scenario]
 async fn inbox_has_the_apps_data_and_no_archived_room() {
-    let it = backend::start(1, "").await;
+    let it = backend::start(1, "[accounts.deletion]\nsettle_seconds = 1\n").await;
     api(&it, "PUT", "/accounts", batch(&set(&["alice", "bob"])), 200).await;
     let declare = async |body: Value, status: u16| api(&it, "PUT", "/rooms/name:order", body, status).await;
     let list = async |body: Value| api(&it, "POST", "/accounts/name:alice/conversations", body, 200).await;
@@ -499,6 +499,14 @@ async fn inbox_has_the_apps_data_and_no_archived_room() {
     assert_eq!(back["conversations"][0]["unread"], 2);
     let emptied = list(json!({"archived": true, "token": archive["token"]})).await;
     assert_eq!(emptied["removed"], json!([item["key"]]));
+
+    // An erasure rewrites the conversation's row without reading the room.
+    declare(json!({"archived": true}), 200).await;
+    api(&it, "DELETE", "/accounts/name:bob", NULL, 202).await;
+    it.await_deletions(0).await;
+    assert_eq!(list(json!({})).await["conversations"], json!([]));
+    let archive = list(json!({"archived": true})).await;
+    assert_eq!(archive["conversations"][0]["name"], "order");
 }
 
 #[tim_macros::scenario]

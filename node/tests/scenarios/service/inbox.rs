@@ -7,8 +7,11 @@ use crate::support::eventually;
 use crate::support::people::OPEN;
 use crate::support::raw::Raw;
 use futures::future::join_all;
-use tim_core::conversation::{Operation, RoomOperation};
-use tim_core::id::AccountId;
+use std::collections::BTreeMap;
+use tim_core::conversation::{Declaration, Operation, Redeclaration, RoomOperation};
+use tim_core::id::{AccountId, RoomId};
+use tim_core::tenant::Tenant;
+use tim_node_service::declared_rooms::WantedRoom;
 use tim_node_service::messenger::Chat;
 use tim_node_service::{Error, Outcome, Principal, Service, tim};
 use tim_wire::extension::message::{EDIT, MENTIONS};
@@ -74,6 +77,25 @@ pub(super) async fn call(
 pub(super) async fn list(service: &Service, of: &Principal) -> Vec<TimConversation> {
     let page = call(service, of, request(op::CONVERSATIONS, None, None)).await;
     page.unwrap().conversations.unwrap()
+}
+
+/// Declares the room `order`.
+pub(super) async fn declare_order(service: &Service, members: &[&Principal], is_archived: bool) -> RoomId {
+    let declaration = Declaration {
+        name: "order".to_owned(),
+        tenant: Tenant::default(),
+    };
+    let wanted = WantedRoom {
+        fields: Redeclaration {
+            archived: Some(is_archived),
+            ..Redeclaration::default()
+        },
+        members: Some(members.iter().map(|member| member.account.clone()).collect()),
+        moderators: None,
+    };
+    let names = BTreeMap::new();
+    let declared = service.declare_room(&declaration, wanted, &names);
+    declared.await.unwrap().id
 }
 
 fn texts(page: &TimResponse) -> Vec<String> {
@@ -269,4 +291,18 @@ async fn first_sync_reuses_the_list_that_its_login_has_read() {
     assert!(of_login.is_some() && databases.recent_inbox_list(&account).await == of_login);
     alice.new_room(OPEN, &[]).await;
     assert_eq!(SyncedList::load(&mut alice).await.conversations.len(), 9);
+}
+
+#[tim_macros::scenario]
+async fn archived_room_does_not_count_towards_the_limit_of_rooms() {
+    let (service, _node) = start_with(|config| config.limits.rooms_per_account_max = 1).await;
+    let alice = user(&service, "alice").await;
+    let founder = user(&service, "founder").await;
+    let room = create_room(&service, &founder).await;
+    let join = || membership(&room, RoomOperation::Join, None);
+    declare_order(&service, &[&alice], false).await;
+    let refused = service.send_path.submit(&alice, join()).await;
+    assert!(matches!(refused, Err(Error::TooManyRooms(_))));
+    declare_order(&service, &[&alice], true).await;
+    service.send_path.submit(&alice, join()).await.unwrap();
 }

@@ -1,6 +1,6 @@
 //! An account with a long list gets exact results, and its requests read only what has changed.
 
-use super::inbox::{call, post, request, text};
+use super::inbox::{call, declare_order, post, request, text};
 use super::reads::with_rows;
 use super::{create_room, launch, membership, user};
 use crate::support::administered::Administered;
@@ -185,6 +185,22 @@ impl<'a> Scene<'a> {
         self.service.send_path.submit(&self.alice, block).await.unwrap();
         assert_eq!(accounts.joined_rooms(alice).await.unwrap(), joined);
         assert_eq!(accounts.blocked_rooms(alice).await.unwrap(), [room]);
+    }
+
+    /// Checks that a room leaves the cached list and total while it is archived.
+    async fn archive_a_room(&self) {
+        let seller = user(&self.service, "seller").await;
+        let members = [&self.alice, &seller];
+        let without = (self.total().await, self.first_text(op::CONVERSATIONS).await);
+        let room = declare_order(&self.service, &members, false).await;
+        post(&self.service, &seller, text(&Chat::Room(room), "sold")).await;
+        let with = (self.total().await, Some("sold".to_owned()));
+        assert_eq!(with.0.conversations, without.0.conversations + 1);
+        for (is_archived, expected) in [(true, without), (false, with)] {
+            declare_order(&self.service, &members, is_archived).await;
+            let found = (self.total().await, self.first_text(op::CONVERSATIONS).await);
+            assert_eq!(found, expected, "archived: {is_archived}");
+        }
     }
 
     /// Makes one change. Returns its text if it is a message, and whether that mentions Alice.
@@ -373,6 +389,7 @@ async fn long_list_shows_every_change_and_reads_nothing_else() {
 
     Box::pin(scene.erase()).await;
     Box::pin(scene.block_a_room()).await;
+    Box::pin(scene.archive_a_room()).await;
 }
 
 #[tim_macros::scenario]
