@@ -88,7 +88,7 @@ name_type!(
 );
 
 /// The sender of system messages. It contains the frame separator, which no account's ID may contain.
-const SYSTEM: &str = "|system";
+const SYSTEM: &str = tim_wire::extension::message::BACKEND;
 const VACANT: &str = "|vacant";
 
 impl AccountId {

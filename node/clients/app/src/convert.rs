@@ -80,6 +80,10 @@ pub(crate) fn item(message: &TimMessage) -> Item {
             .map(<[u8]>::to_vec),
         udtype: message.udtype,
         extend: app_keys(message.extend.as_ref()),
+        is_backend: message.is_from_backend(),
+        displayed_author: message.displayed_author().map(str::to_owned),
+        is_silent: message.is_silent(),
+        visible_to: message.visible_to().map(str::to_owned),
         ..Item::default()
     }
 }
@@ -181,6 +185,8 @@ pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conve
                 id: item.id,
                 mid: item.mid,
                 timestamp: item.timestamp,
+                is_backend: item.is_backend,
+                is_silent: item.is_silent,
                 protection: Protection::Unreadable {
                     reason: "this message has not been fetched yet".to_owned(),
                 },
@@ -231,6 +237,50 @@ pub(crate) fn conversation(id: ConversationId, entry: &TimConversation) -> Conve
         muted_until: entry.muted_until,
         invited_by: entry.invited_by.clone(),
         is_encrypted,
+        name: entry.name.clone(),
+        kind: entry.kind,
+        extend: app_keys(entry.extend.as_ref()),
+        is_extend_truncated: entry.extend_truncated == Some(true),
+        is_archived: entry.archived == Some(true),
+        slow_mode_seconds: entry
+            .slow_mode_seconds
+            .and_then(|seconds| seconds.try_into().ok()),
         ..Conversation::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tim_client::wire::Tid;
+    use tim_client::wire::structs::message_kind;
+
+    use super::*;
+
+    #[test]
+    fn only_the_backend_can_name_an_author_or_be_silent() {
+        for (sender, is_backend) in [(keys::BACKEND, true), ("mallory", false)] {
+            let entries = [
+                (keys::DISPLAYED_AUTHOR, "alice"),
+                (keys::SILENT, "1"),
+                (keys::VISIBLE_TO, "bob"),
+            ];
+            let shown = item(&TimMessage {
+                ms_type: message_kind::ROOM,
+                from_tid: Some(Tid {
+                    node: sender.to_owned(),
+                    ..Tid::default()
+                }),
+                extend: Some(
+                    entries
+                        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                        .into(),
+                ),
+                ..TimMessage::default()
+            });
+            assert_eq!(shown.sender, sender);
+            assert_eq!((shown.is_backend, shown.is_silent), (is_backend, is_backend));
+            assert_eq!(shown.displayed_author.as_deref(), is_backend.then_some("alice"));
+            assert_eq!(shown.visible_to.as_deref(), is_backend.then_some("bob"));
+        }
     }
 }

@@ -110,6 +110,17 @@ impl Error {
         }
     }
 
+    /// Returns the time to wait that a refusal names.
+    pub(crate) fn retry_after_millis(&self) -> Option<u32> {
+        let Self::Rejected { reason, .. } = self else {
+            return None;
+        };
+        tim_client::backoff::named_wait(reason)?
+            .as_millis()
+            .try_into()
+            .ok()
+    }
+
     pub(crate) fn is_rejection(&self, codes: &[ErrorCode]) -> bool {
         matches!(self, Self::Rejected { code, .. } if codes.iter().any(|known| known.number() == *code))
     }

@@ -63,7 +63,7 @@ impl ConversationList {
             };
             for (id, local) in state.local.changed_since(seen) {
                 // A draft or an unsent message keeps a conversation in the list.
-                if local.listed.is_some() || local.has_own_content() {
+                if local.shown_entry().is_some() || local.has_own_content() {
                     changed.entries.push(entry(state, id, local));
                 } else {
                     changed.removed.push(id.clone());
@@ -149,7 +149,7 @@ fn rank(entry: &Conversation) -> (Reverse<(bool, i64)>, &ConversationId) {
 }
 
 fn entry(state: &State, id: &ConversationId, local: &Local) -> Conversation {
-    let listed = local.listed.as_ref();
+    let listed = local.shown_entry();
     let unsent = &local.timeline.unsent;
     let mut entry = listed
         .map(|listed| listed.conversation.clone())

@@ -1,6 +1,7 @@
 //! The entry point: one account's store and connection.
 
 pub(crate) mod account;
+mod archive;
 pub(crate) mod contacts;
 pub(crate) mod directory;
 pub(crate) mod events;

@@ -22,7 +22,7 @@ pub enum Event {
         /// The new state.
         status: Status,
     },
-    /// Another account's message was delivered and stored.
+    /// Another account's message, or one of the backend that is not silent, was delivered and stored.
     Message {
         /// Its conversation.
         conversation: ConversationId,
@@ -119,6 +119,30 @@ pub struct Conversation {
     /// Whether this account has marked it as unread.
     #[cfg_attr(feature = "uniffi", uniffi(default = false))]
     pub is_marked_unread: bool,
+    /// The backend's name for a declared room.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub name: Option<String>,
+    /// The app's own number for the room.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub kind: Option<i64>,
+    /// The room's keys: the smallest entries that fit into 1 KiB.
+    #[serde(skip_serializing_if = "HashMap::is_empty")]
+    #[cfg_attr(feature = "uniffi", uniffi(default))]
+    pub extend: HashMap<String, String>,
+    /// Whether `extend` lacks entries. `room` returns them all.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_extend_truncated: bool,
+    /// Whether the backend has archived the room. Only `archived_rooms` returns those.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_archived: bool,
+    /// The pause that the room demands between two messages of a member who is no moderator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub slow_mode_seconds: Option<u32>,
 }
 
 /// A change to the conversation list. Apply changes in order.
@@ -228,6 +252,27 @@ pub struct Item {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "uniffi", uniffi(default = []))]
     pub more_reactions: Vec<ReactionCount>,
+    /// Whether the app's backend has posted it. Its `sender` is then `|system`, which has no profile, and no
+    /// member can edit or revoke it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_backend: bool,
+    /// In a message of the backend: the account to show as its author. It is not that account's own message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub displayed_author: Option<String>,
+    /// Whether it is a message of the backend that is never unread, and causes no event.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_silent: bool,
+    /// In a message of the backend: the only member who can read it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub visible_to: Option<String>,
+    /// In an item that slow mode has refused: the time from the refusal until `retry` can succeed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub retry_after_millis: Option<u32>,
 }
 
 /// The state of a timeline apart from its items.

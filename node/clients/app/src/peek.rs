@@ -68,7 +68,8 @@ async fn unread(config: Config, options: Options) -> Result<Vec<Conversation>> {
             .conversation;
         let newest =
             |conversation: &Conversation| conversation.preview.as_ref().map(|item| (item.mid, item.id));
-        if newest(&conversation) == newest(&stored) {
+        let is_silent = conversation.preview.as_ref().is_some_and(|item| item.is_silent);
+        if is_silent || newest(&conversation) == newest(&stored) {
             continue;
         }
         if let ConversationId::Direct { .. } = conversation.id {

@@ -80,6 +80,10 @@ pub(crate) struct Listed {
     /// Set from a local change of the preview until the server returns the entry.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_preview_predicted: bool,
+    /// Set if a delivery has created it for a room that the server's list omits. The room may be archived, so
+    /// the entry is not shown until the server returns it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_withheld: bool,
 }
 
 /// The details of a conversation that the server cannot replace.
@@ -118,6 +122,11 @@ pub(crate) struct Local {
 impl Local {
     pub(crate) fn has_own_content(&self) -> bool {
         !self.timeline.unsent.is_empty() || !self.draft.is_empty()
+    }
+
+    /// Returns its entry, if the list shows that.
+    pub(crate) fn shown_entry(&self) -> Option<&Listed> {
+        self.listed.as_ref().filter(|listed| !listed.is_withheld)
     }
 
     pub(crate) fn is_sending(&self) -> bool {
@@ -421,6 +430,9 @@ impl State {
         let is_unknown = known.is_none();
         let is_erased = known.is_some_and(|known| known.state == ItemState::Erased);
         self.apply(id, Input::Message(message))?;
+        let is_omitted_room = matches!(id, ConversationId::Room { .. })
+            && self.local.get(id).is_none_or(|local| local.listed.is_none())
+            && self.sync_token().is_some();
         let local = self.edit(id)?;
         if mid <= local.timeline.floor {
             return Ok(());
@@ -432,6 +444,7 @@ impl State {
         }
         let is_unlisted = local.listed.is_none();
         let listed = local.listed.get_or_insert_default();
+        listed.is_withheld |= is_omitted_room;
         let entry = &mut listed.conversation;
         if is_unlisted {
             entry.id = id.clone();
@@ -441,7 +454,7 @@ impl State {
             listed.is_preview_predicted = true;
             if item.sender == me {
                 entry.unread = 0;
-            } else if mid > entry.read_mid {
+            } else if mid > entry.read_mid && !item.is_silent {
                 entry.unread = UNREAD_MAX.min(entry.unread + 1);
                 if is_mention(&item, &me) {
                     let unseen = &mut entry.unseen_mentions;
@@ -454,7 +467,7 @@ impl State {
             entry.preview = Some(convert::preview(item.clone()));
         }
         self.is_list_stale |= is_unlisted;
-        if is_news {
+        if is_news && !item.is_silent {
             let conversation = id.clone();
             let item = media::decode(item);
             self.events.push(Event::Message { conversation, item });

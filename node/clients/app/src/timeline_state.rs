@@ -256,6 +256,7 @@ impl TimelineState {
                 if let Some(unsent) = self.unsent.iter_mut().find(|unsent| unsent.item.id == id) {
                     let reason = error.to_string();
                     unsent.item.failure_code = Some(error.failure_code().to_owned());
+                    unsent.item.retry_after_millis = error.retry_after_millis();
                     unsent.item.state = ItemState::Failed { reason };
                     unsent.anchor = Some(self.newest);
                 }
@@ -334,6 +335,7 @@ impl TimelineState {
         unsent.item.state = ItemState::Sending;
         unsent.anchor = None;
         unsent.item.failure_code = None;
+        unsent.item.retry_after_millis = None;
         self.unsent.retain(|queued| !is_same(&queued.item, &unsent.item));
         self.unsent.push(unsent);
     }
@@ -512,6 +514,7 @@ fn erase(item: &mut Item) {
         mid: item.mid,
         timestamp: item.timestamp,
         state: ItemState::Erased,
+        is_backend: item.is_backend,
         ..Item::default()
     };
 }

@@ -32,11 +32,17 @@ pub fn spread(min: Duration, earlier_failures: u32, chance: f64) -> Duration {
     delay(min, SPREAD_MAX, earlier_failures, NO_JITTER).mul_f64(chance.clamp(0.0, 1.0))
 }
 
+/// Returns the time to wait that the text of a refusal names.
+#[must_use]
+pub fn named_wait(reason: &str) -> Option<Duration> {
+    let (milliseconds, _) = reason.split_once("try again in ")?.1.split_once(" ms")?;
+    milliseconds.parse().ok().map(Duration::from_millis)
+}
+
 /// If the text of a failed login names a retry time, counts it in `refusals` and returns that time plus
 /// jitter.
 pub fn after_refusal(reason: &str, refusals: &mut u32, chance: f64) -> Option<Duration> {
-    let (milliseconds, _) = reason.split_once("try again in ")?.1.split_once(" ms")?;
-    let retry_time = Duration::from_millis(milliseconds.parse().ok()?).min(RETRY_TIME_MAX);
+    let retry_time = named_wait(reason)?.min(RETRY_TIME_MAX);
     let jitter = spread(SPREAD_MIN, *refusals, chance);
     *refusals = refusals.saturating_add(1);
     Some(retry_time + jitter)

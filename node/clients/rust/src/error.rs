@@ -1,5 +1,7 @@
 //! The client's errors, and whether to retry after each.
 
+use std::time::Duration;
+
 use tim_wire::{Command, ErrorCode, TimAck, TimError};
 
 use crate::Address;
@@ -60,6 +62,13 @@ impl Rejection {
         ErrorCode::from_number(self.number)
     }
 
+    /// Returns the time after which the server accepts the request, if it names one, as a room in slow mode
+    /// does (`TIM-P235`).
+    #[must_use]
+    pub fn retry_after(&self) -> Option<Duration> {
+        crate::backoff::named_wait(&self.info)
+    }
+
     /// Returns whether to retry.
     #[must_use]
     pub fn advice(&self) -> Advice {
@@ -106,7 +115,7 @@ pub enum ConnectError {
         /// The step that timed out.
         step: &'static str,
         /// The timeout.
-        limit: std::time::Duration,
+        limit: Duration,
     },
     /// The server rejected the login. Retry as [`Rejection::advice`] recommends, and also at the session
     /// limit (4111).

@@ -138,6 +138,8 @@ pub mod message {
     /// Key of `extend`, set by the server: with the value `1`, the sender is a bot. A bot's profile has the
     /// same entry.
     pub const BOT: &str = "tim.bot";
+    /// The sender of a message of the backend. No account has this ID, so it has no profile.
+    pub const BACKEND: &str = "|system";
     /// Key of `extend`, set by the server in a message of the backend: the account to display as its author.
     pub const DISPLAYED_AUTHOR: &str = "tim.from";
     /// Key of `extend`, set by the server in a message of the backend: with the value `1`, it is never

@@ -127,10 +127,15 @@ fn lines(report: &Value) -> Vec<String> {
     };
     let yes = |is_set: bool| Value::from(is_set.then_some("yes"));
     let flag = |name: &str| yes(message[name] == true);
+    let account = if report["account"] == tim_client::wire::extension::message::BACKEND {
+        &Value::from("none: the app's backend posted the message")
+    } else {
+        &report["account"]
+    };
     for (label, value) in [
         ("Domain", &report["domain"]),
         ("Reporter", &report["reporter"]),
-        ("Account", &report["account"]),
+        ("Account", account),
         ("Display name", &report["accountName"]),
         ("Account deleted", &yes(report["accountDeleted"] == true)),
         ("Room", &report["room"]),

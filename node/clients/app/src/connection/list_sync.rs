@@ -263,6 +263,7 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
         key: entry.key.clone(),
         conversation,
         peer_read_mid: entry.peer_read_mid,
+        is_withheld: false,
         ..old
     });
     state.apply(id, Input::Floor(markers.floor_mid))?;
@@ -448,6 +449,53 @@ mod tests {
         state.is_list_stale = false;
         assert_eq!(load(&mut state, Vec::new()), None);
         assert!(state.is_list_stale);
+    }
+
+    #[test]
+    fn delivery_lists_an_omitted_room_only_once_the_server_does() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let is_shown = |state: &State| state.local.get(&kept()).unwrap().shown_entry().is_some();
+        apply_page(&mut state, unchanged_list(Some("token"))).unwrap();
+        state.deliver(&kept(), late_message()).unwrap();
+        assert!(!is_shown(&state));
+        assert!(state.is_list_stale);
+        apply_page(&mut state, unchanged_list(None)).unwrap();
+        assert!(is_shown(&state));
+    }
+
+    #[test]
+    fn backend_message_in_the_own_name_is_unread_and_announced_unless_silent() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        state.account.id = "alice".to_owned();
+        for (mid, is_silent, count) in [(1, false, 1), (2, true, 1), (3, false, 2)] {
+            let item = Item {
+                sender: "|system".to_owned(),
+                id: mid,
+                mid: Some(mid),
+                is_backend: true,
+                displayed_author: Some("alice".to_owned()),
+                is_silent,
+                ..Item::default()
+            };
+            state
+                .deliver(
+                    &kept(),
+                    Message {
+                        mid,
+                        item,
+                        is_hidden: false,
+                    },
+                )
+                .unwrap();
+            let listed = state.local.get(&kept()).unwrap().shown_entry().unwrap();
+            assert_eq!(
+                (listed.conversation.unread as usize, state.events.len()),
+                (count, count)
+            );
+        }
+        assert_eq!(state.unread_after(&kept(), 1).unwrap(), Some(1));
     }
 
     #[test]

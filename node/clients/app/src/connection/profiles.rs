@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tim_client::Event;
 use tim_client::wire::TimUserBean;
+use tim_client::wire::extension::message::BACKEND;
 use tim_client::wire::extension::profile::{DEACTIVATED, DECLARED_NAME, HANDLE};
 
 use super::{Link, accounts, retry};
@@ -39,6 +40,9 @@ impl Link {
 
     /// Fetches and stores profiles. An account that does not exist gets an empty one.
     pub(crate) async fn load_profiles(self: &Arc<Self>, accounts: &[String]) -> Result<()> {
+        // The backend is no account.
+        let mut accounts = accounts.to_vec();
+        accounts.retain(|account| account != BACKEND);
         for accounts in accounts.chunks(PROFILES_PER_REQUEST) {
             let requested = accounts.to_vec();
             let accounts = accounts.to_vec();

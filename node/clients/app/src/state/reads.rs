@@ -37,7 +37,7 @@ impl State {
             .iter()
             .rev()
             .take_while(|item| item.sender != self.account.id)
-            .filter(|item| item.state == ItemState::Sent)
+            .filter(|item| item.state == ItemState::Sent && !item.is_silent)
             .filter_map(|item| item.mid)
             .collect();
         let later = unread.iter().filter(|mid| **mid > position).count() as u32;
@@ -53,7 +53,7 @@ impl State {
         let mut later = self
             .messages(id)
             .range(mid.saturating_add(1)..=END, UNREAD_MAX as usize)?;
-        later.retain(|item| item.sender != *me && item.state == ItemState::Sent);
+        later.retain(|item| item.sender != *me && item.state == ItemState::Sent && !item.is_silent);
         let unread = later.len() as u32;
         let newest = self.edit(id)?.timeline.newest.min(mid);
         let exact = self.unread_after(id, newest)?;

@@ -289,3 +289,19 @@ fn queued_changes_are_shown_at_once_and_fail_after_a_rewind() {
     );
     assert_eq!(state.unsent[0].action, Action::Message);
 }
+
+#[test]
+fn refusal_by_slow_mode_keeps_its_wait_until_the_retry() {
+    let mut state = TimelineState::default();
+    let mut stored = BTreeMap::<i64, Item>::new();
+    let refusal = Error::Rejected {
+        code: 4105,
+        reason: "TIM-P235 the room is in slow mode; try again in 90500 ms".to_owned(),
+    };
+    state.apply(&mut stored, Input::Queue(Box::default())).unwrap();
+    state.apply(&mut stored, Input::Fail(0, refusal)).unwrap();
+    let failed = state.unsent[0].clone();
+    assert_eq!(failed.item.retry_after_millis, Some(90_500));
+    state.apply(&mut stored, Input::Queue(Box::new(failed))).unwrap();
+    assert_eq!(state.unsent[0].item.retry_after_millis, None);
+}

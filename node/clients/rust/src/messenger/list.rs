@@ -12,6 +12,7 @@ pub struct ConversationList {
     token: Option<String>,
     items: Vec<TimConversation>,
     pub(super) includes_hidden: bool,
+    pub(super) is_archive: bool,
     rewind_epoch: i64,
 }
 
@@ -26,6 +27,7 @@ impl ConversationList {
             token,
             items,
             includes_hidden: false,
+            is_archive: false,
             rewind_epoch: 0,
         }
     }
@@ -60,6 +62,16 @@ impl ConversationList {
         }
     }
 
+    /// Returns an empty list that takes only the rooms that the backend has archived, hidden or not. Other
+    /// lists omit them.
+    #[must_use]
+    pub fn archived() -> Self {
+        Self {
+            is_archive: true,
+            ..Self::including_hidden()
+        }
+    }
+
     /// The token of the latest page.
     #[must_use]
     pub fn token(&self) -> Option<&str> {
@@ -79,6 +91,10 @@ impl ConversationList {
         outdated.extend(changed.iter().map(|item| item.key.clone()));
         self.items.retain(|item| !outdated.contains(&item.key));
         self.items.extend(changed);
+        // A server without archived rooms responds with the ordinary list.
+        if self.is_archive {
+            self.items.retain(|item| item.archived == Some(true));
+        }
         self.items
             .sort_by_key(|item| Reverse((item.pinned, item.timestamp)));
         self.token = page.token.or(self.token.take());
@@ -102,6 +118,16 @@ mod tests {
             token: Some(token.to_owned()),
             ..TimResponse::default()
         }
+    }
+
+    #[test]
+    fn archive_takes_only_archived_rooms() {
+        let mut response = page(&[("a", 2, false), ("b", 1, false)], &[], "1");
+        response.conversations.as_mut().unwrap()[1].archived = Some(true);
+        let mut list = ConversationList::archived();
+        list.apply(response);
+        let keys: Vec<&str> = list.items().iter().map(|item| item.key.as_str()).collect();
+        assert_eq!(keys, ["b"]);
     }
 
     #[test]

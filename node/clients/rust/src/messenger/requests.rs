@@ -71,6 +71,7 @@ impl Client {
                 token: list.token().map(str::to_owned),
                 limit: Some(PAGE_SIZE),
                 include_hidden: list.includes_hidden.then_some(true),
+                archived: list.is_archive.then_some(true),
                 ..request(op::CONVERSATIONS)
             };
             let page = self.call(request).await?;

@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use super::Tid;
-use crate::extension::message::BOT;
+use crate::extension::message::{BACKEND, BOT, DISPLAYED_AUTHOR, SILENT, VISIBLE_TO};
 use crate::wire_struct::wire_struct;
 
 wire_struct! {
@@ -131,6 +131,36 @@ impl TimMessage {
     #[must_use]
     pub fn is_from_bot(&self) -> bool {
         self.extend.as_ref().is_some_and(|keys| keys.contains_key(BOT))
+    }
+
+    /// Returns whether the app's backend has posted it in a room.
+    #[must_use]
+    pub fn is_from_backend(&self) -> bool {
+        self.ms_type == message_kind::ROOM && self.from_node() == Some(BACKEND)
+    }
+
+    /// Returns the account to display as the author of a message of the backend.
+    #[must_use]
+    pub fn displayed_author(&self) -> Option<&str> {
+        self.backend_key(DISPLAYED_AUTHOR)
+    }
+
+    /// Returns whether it is a message of the backend that is never unread.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        self.backend_key(SILENT) == Some("1")
+    }
+
+    /// Returns the only member who can read a message of the backend, unless all can.
+    #[must_use]
+    pub fn visible_to(&self) -> Option<&str> {
+        self.backend_key(VISIBLE_TO)
+    }
+
+    /// Another sender may have forged these keys.
+    fn backend_key(&self, key: &str) -> Option<&str> {
+        let keys = self.extend.as_ref().filter(|_| self.is_from_backend())?;
+        keys.get(key).map(String::as_str)
     }
 }
 

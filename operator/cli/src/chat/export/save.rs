@@ -142,18 +142,25 @@ async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Ou
     Ok((encryption, must_add || status == Status::Ready))
 }
 
-/// Merges the conversation list, which holds the top 10,000, with the complete lists of friends, blocks and
-/// rooms.
+/// Merges the conversation list, which holds the top 10,000, with the archived rooms and the complete lists
+/// of friends, blocks and rooms.
 async fn conversations(queries: &mut Queries) -> Outcome<(Vec<Contact>, Vec<Room>)> {
     let mut contacts = BTreeMap::<String, Contact>::new();
     let mut rooms = BTreeMap::<String, Room>::new();
     let mut list = ConversationList::including_hidden();
+    let mut archived = ConversationList::archived();
     queries
         .client
         .sync_conversations(&mut list)
         .await
         .map_err(failed)?;
-    for item in list.items().iter().filter(|item| item.invited != Some(true)) {
+    queries
+        .client
+        .sync_conversations(&mut archived)
+        .await
+        .map_err(failed)?;
+    let items = list.items().iter().chain(archived.items());
+    for item in items.filter(|item| item.invited != Some(true)) {
         let flags = Flags {
             encrypted: item.encrypted == Some(true),
             pinned: item.pinned,

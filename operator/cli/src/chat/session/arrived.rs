@@ -13,6 +13,7 @@ use tim_client::wire::{Command, ErrorCode, TimAck, TimMessage, TimNodes, TimPres
 
 /// A shorter wait is not reported.
 const NOTICEABLE: Duration = Duration::from_millis(300);
+const BACKEND_LABEL: &str = "(backend)";
 
 impl Session<'_> {
     pub(super) async fn event(&mut self, event: Event) {
@@ -123,7 +124,11 @@ impl Session<'_> {
                 None => self.notice(message.bn_type.unwrap_or_default(), &from).await,
             };
         }
-        let name = self.accounts.of(&from);
+        let name = if message.is_from_backend() {
+            BACKEND_LABEL.to_owned()
+        } else {
+            self.accounts.of(&from)
+        };
         if let Some(item) = self.receive(message, &name).await {
             let remark = if waited { "   (offline message)" } else { "" };
             self.show(&item, message.room_node(), remark);
@@ -165,7 +170,11 @@ impl Session<'_> {
 
     pub(super) fn show(&self, item: &Item, room: Option<&str>, remark: &str) {
         let room = self.room_label(room);
-        let name = self.accounts.of(&item.sender);
+        let name = match &item.displayed_author {
+            Some(author) => format!("{} {BACKEND_LABEL}", self.accounts.of(author)),
+            None if item.is_backend => BACKEND_LABEL.to_owned(),
+            None => self.accounts.of(&item.sender),
+        };
         let text = self.describe(&item.protection, content(item));
         let number = item.mid.map_or_else(String::new, |mid| format!("#{mid} "));
         let said = sanitize(&format!("{room}{number}{name}: {text}"));
