@@ -16,6 +16,7 @@ mod agreement;
 mod calls;
 mod checker;
 mod coverage;
+mod declared_room;
 mod directory;
 mod driver;
 mod federation;
