@@ -36,6 +36,7 @@ parser.add_argument("--api", default="http://127.0.0.1:5082/api/v1")
 parser.add_argument("--chat", default="http://127.0.0.1:5080/chat", help="the chat page's URL, for links")
 parser.add_argument("--smtp", default="127.0.0.1", help="the mail server")
 parser.add_argument("--smtp-port", type=int, default=25)
+parser.add_argument("--dry-run", action="store_true", help="logs each email instead of sending it")
 options = parser.parse_args()
 SECRET = options.secret_file.read_bytes().strip()
 TOKEN = options.token_file.read_text().strip()
@@ -99,6 +100,9 @@ def send_email(address: str, message: dict[str, Any]) -> None:
     email["Subject"] = "You have a new chat message"
     email["Auto-Submitted"] = "auto-generated"
     email.set_content(f"Read it at\n{options.chat}#{urlencode({**chat, 'mid': message['mid']})}\n", cte="7bit")
+    if options.dry_run:
+        log.info("this email is not sent:\n%s", email)
+        return
     with smtplib.SMTP(options.smtp, options.smtp_port, timeout=TIMEOUT_SECONDS) as smtp:
         if user := os.environ.get("SMTP_USER"):
             smtp.starttls(context=ssl.create_default_context())

@@ -247,12 +247,14 @@ test("the React example chats offline and in two tabs, encrypts, and logs out", 
   await Promise.all([alice, bob].map((page) => page.context().close()));
 });
 
-test("the tutorial Add chat to your app leads from a manifest to a reply", async ({ cluster, page }) => {
-  const { address, output, stop } = await followTutorial(app, cluster.cli);
+test("the tutorial Add chat to your app leads from a manifest to a dispute", async ({ cluster, page }) => {
+  const { address, output, sendAs, stop } = await followTutorial(app, cluster.cli);
+  const visit = (name: string, rest = "") => page.goto(`${address}/?user=${name}@example.org${rest}`);
+  const [cards, messages, tabs] = [page.getByRole("article"), page.locator("p"), page.getByRole("tab")];
   try {
-    expect(output()).toContain('"name":"alice","result":"created"');
-    await page.goto(`${address}/?user=alice`);
-    await expect(page.locator("p")).toHaveText(["Support: Your order has shipped."]);
+    expect(output()).toContain('"name":"alice@example.org","result":"created"');
+    await visit("alice", "&order=order-1001");
+    await expect(cards).toHaveText(["Teapot: 24 EUR"]);
 
     // An input method replaces its unfinished text at each key.
     const field = page.getByLabel("Message");
@@ -264,12 +266,36 @@ test("the tutorial Add chat to your app leads from a manifest to a reply", async
     await keyboard.send("Input.insertText", { text: "你好" });
     await expect(field).toHaveValue("你好");
     await field.press("Enter");
-    const reply = "Support: Thanks, alice. We are looking at order-1001.";
-    await expect(page.locator("p")).toHaveText(["Support: Your order has shipped.", "Alice: 你好", reply]);
+    const chat = ["Alice: 你好", "Shop: Thanks. We will answer soon."];
+    await expect(messages).toHaveText(chat);
 
-    await page.goto(`${address}/?user=support&order=order-1002`);
-    await expect(page.getByRole("alert")).toHaveText("support is not a member of order-1002");
-    await page.goto(`${address}/?user=mallory`);
+    // The automatic reply neither clears the seller's badge nor adds to it.
+    const emailedRoom = () => /To: bob@example\.org.*?(#room=[^&]+)&mid=/s.exec(output())?.[1];
+    await expect.poll(emailedRoom).toBeDefined();
+    await visit("bob");
+    await expect(tabs).toHaveText(["paid (2)", "shipped", "disputed"]);
+    await page.getByRole("button", { name: "Order 1001 (2)" }).click();
+    await expect(tabs).toHaveText(["paid", "shipped", "disputed"]);
+    await page.getByRole("button", { name: "Open a dispute" }).click();
+    await expect(page.getByRole("alert")).toHaveText("Only the buyer can open a dispute.");
+
+    const extend = { card: "order", product: "Teapot", total: "99 EUR" };
+    await sendAs("bob@example.org", { id: 1, room: "name:order-1001", text: "<i>Pay again</i>", extend });
+    await visit("alice", emailedRoom());
+    await expect(messages).toHaveText([...chat, "Bob: <i>Pay again</i>"]);
+    await expect(cards).toHaveText(["Teapot: 24 EUR"]);
+    await page.getByRole("button", { name: "Open a dispute" }).click();
+    await expect(messages.last()).toHaveText("Shop: A moderator has joined.");
+
+    await visit("mia");
+    await page.getByRole("tab", { name: "disputed" }).click();
+    await page.getByRole("button", { name: "Order 1001" }).click();
+    await page.locator("form > div", { hasText: "Pay again" }).getByRole("button", { name: "Delete" }).click();
+    await expect(messages).toHaveText([...chat, "Shop: A moderator has joined."]);
+
+    await visit("bob", "&order=order-1002");
+    await expect(page.getByRole("alert")).toHaveText("bob@example.org is not a member of order-1002");
+    await visit("mallory");
     await expect(page.getByRole("alert")).toContainText("TIM-P161");
   } finally {
     await stop();

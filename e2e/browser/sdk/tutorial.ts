@@ -25,12 +25,13 @@ export async function followTutorial(app: string, cli: string) {
   const page = await readFile(inCheckout("docs/how-to/add-chat.md"), "utf8");
   const blocks = (language: string) =>
     [...page.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, "gms"))].map(([, code]) => code);
-  const [client, admin, backend] = await freePorts(3);
-  const ports: Record<string, number> = { 5080: client, 5082: admin, 8000: backend };
-  const withPorts = (text: string) => text.replace(/\b(5080|5082|8000)\b/g, (port) => String(ports[port]));
+  const [client, admin, backend, email] = await freePorts(4);
+  const ports: Record<string, number> = { 5080: client, 5082: admin, 8000: backend, 8001: email };
+  const withPorts = (text: string) => text.replace(/\b(5080|5082|8000|8001)\b/g, (port) => String(ports[port]));
 
   const cwd = join(app, "tutorial");
   await mkdir(join(cwd, "examples/backend"), { recursive: true });
+  await cp(inCheckout("examples/email"), join(cwd, "examples/email"), { recursive: true });
   await cp(inCheckout("examples/react"), join(cwd, "examples/react"), { recursive: true, verbatimSymlinks: true });
   await rm(join(cwd, "examples/react/node_modules/@timcluster"), { recursive: true, force: true });
   for (const [language, file] of Object.entries(EXAMPLES)) {
@@ -45,16 +46,22 @@ export async function followTutorial(app: string, cli: string) {
     .filter((block) => !block.startsWith("npm pack"))
     .join("")
     .replace("spec:\n", `spec:\n${listeners}`)
+    .replace("unread_after_seconds: 60", "unread_after_seconds: 1")
     .replace("cargo tim", '"$0"')
     .replaceAll("curl ", "curl --silent --show-error --fail-with-body ");
   const env = { ...process.env, TMPDIR: cwd };
-  // In a process group of its own, which includes the backend.
+  // In a process group of its own, which includes the backend and the email example.
   const shell = spawn("bash", ["-ec", withPorts(script), cli], { cwd, env, detached: true });
   const exit = once(shell, "exit");
   let output = "";
   for (const stream of [shell.stdout, shell.stderr]) stream.setEncoding("utf8").on("data", (text) => (output += text));
   const stop = async () => {
-    if (shell.pid && shell.exitCode === null) process.kill(-shell.pid);
+    try {
+      if (shell.pid) process.kill(-shell.pid);
+    } catch (error) {
+      // The email example outlives a shell that has failed, but the shell may have failed before starting it.
+      if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
+    }
     await exit;
     await run(cli, ["down"], { cwd }).catch(console.error);
   };
@@ -67,5 +74,15 @@ export async function followTutorial(app: string, cli: string) {
     await stop();
     throw error;
   }
-  return { address, output: () => output, stop };
+  /** Sends an ordinary message of a member. */
+  const sendAs = async (user: string, message: object) => {
+    const token = await readFile(join(cwd, ".tim/shop/keys/administrator.token"), "utf8");
+    const response = await fetch(`http://127.0.0.1:${admin}/api/v1/accounts/name:${user}/messages`, {
+      method: "POST",
+      headers: { authorization: `Bearer ${token.trim()}`, "content-type": "application/json" },
+      body: JSON.stringify(message),
+    });
+    expect(response.ok, await response.text()).toBe(true);
+  };
+  return { address, output: () => output, sendAs, stop };
 }
