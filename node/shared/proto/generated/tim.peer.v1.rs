@@ -526,6 +526,9 @@ pub struct Submit {
     /// The data that the home needs to sign or admit an event between addresses; otherwise empty.
     #[prost(bytes = "bytes", tag = "16")]
     pub federated: ::prost::bytes::Bytes,
+    /// 16 bytes if it belongs to a room's declaration: the hash of its accounts. Sent from feature level 8.
+    #[prost(bytes = "bytes", tag = "17")]
+    pub claim: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendReply {
@@ -582,7 +585,7 @@ pub struct Answer {
     /// The submission's index within the attempt.
     #[prost(uint32, tag = "1")]
     pub index: u32,
-    #[prost(oneof = "answer::Answer", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "answer::Answer", tags = "2, 3, 4, 5, 6, 7")]
     pub answer: ::core::option::Option<answer::Answer>,
 }
 /// Nested message and enum types in `Answer`.
@@ -602,6 +605,9 @@ pub mod answer {
         /// The home's queue is full. Reopen the lane later.
         #[prost(message, tag = "6")]
         Full(super::Full),
+        /// Refused because of the room's slow mode, with the milliseconds to wait. Sent from feature level 8.
+        #[prost(uint32, tag = "7")]
+        SlowModeWaitMs(u32),
     }
 }
 /// The entry is durable, at this position.
@@ -971,6 +977,7 @@ pub enum Refusal {
     InvitationInvalid = 45,
     AnnouncementOnly = 46,
     TooManyPins = 47,
+    Superseded = 48,
 }
 impl Refusal {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1020,6 +1027,7 @@ impl Refusal {
             Self::InvitationInvalid => "REFUSAL_INVITATION_INVALID",
             Self::AnnouncementOnly => "REFUSAL_ANNOUNCEMENT_ONLY",
             Self::TooManyPins => "REFUSAL_TOO_MANY_PINS",
+            Self::Superseded => "REFUSAL_SUPERSEDED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1066,6 +1074,7 @@ impl Refusal {
             "REFUSAL_INVITATION_INVALID" => Some(Self::InvitationInvalid),
             "REFUSAL_ANNOUNCEMENT_ONLY" => Some(Self::AnnouncementOnly),
             "REFUSAL_TOO_MANY_PINS" => Some(Self::TooManyPins),
+            "REFUSAL_SUPERSEDED" => Some(Self::Superseded),
             _ => None,
         }
     }
