@@ -8,7 +8,7 @@ import { redraws } from "./shared/late.js";
 import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
-import { isNetworkId, mentionsAccount } from "@timcluster/client";
+import { isNetworkId, isOwnMessage, mentionsAccount } from "@timcluster/client";
 import { byRecency, contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
 import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
@@ -276,8 +276,8 @@ export class Chat {
   }
 
   /** @param {string} account */
-  author(account) {
-    return account === this.me ? t`You` : account === SYSTEM ? t`System` : this.people.name(account);
+  author(account, backend = false) {
+    return account === this.me && !backend ? t`You` : this.people.name(account);
   }
 
   /** Waits for a change to contacts or rooms, and then for the list that shows it. @template T @param {Promise<T>} change */
@@ -322,7 +322,7 @@ export class Chat {
     await Promise.all([this.people.load(from), this.synced || this.client.syncConversations().catch(() => {})]);
     const summary = this.summary(conversation);
     if (this.client.state === "closed" || (summary.muted && !mentionsAccount(message, this.me))) return;
-    const [sender, text] = [this.author(from), excerpt(message)];
+    const [sender, text] = [this.author(from, message.backend), excerpt(message)];
     this.on.message(`${sender}: ${text}`);
     const title = conversation.account === undefined ? `${sender} · ${this.subject(summary).name}` : sender;
     // A call has its own alert.
@@ -388,9 +388,9 @@ export class Chat {
 
   /** @param {Events["message"]} message */
   #received(message) {
-    const { conversation, from, odType } = message;
+    const { conversation, odType, silent } = message;
     if (this.keys.isOutdatedBy(message)) this.checkKeys(conversation);
-    if (from !== this.me && odType === CHAT_MESSAGE) this.announce(message);
+    if (!silent && !isOwnMessage(message, this.me) && odType === CHAT_MESSAGE) this.announce(message);
   }
 
   /** @param {Events["system"]} message */

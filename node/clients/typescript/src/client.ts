@@ -10,6 +10,7 @@ import { collect, MessageWriter, type StreamOptions } from "./message_writer.ts"
 import type { ClientOptions } from "./messaging.ts";
 import {
   asContent,
+  BACKEND,
   type Content,
   type Conversation,
   checkMessageId,
@@ -305,7 +306,10 @@ export class Client extends Management {
 
   /** Unknown accounts are omitted. */
   async profiles(accounts: string[]): Promise<Map<string, Profile>> {
-    const found = await this.#details(Nodes.Profiles, accounts);
+    const found = await this.#details(
+      Nodes.Profiles,
+      accounts.filter((account) => account !== BACKEND),
+    );
     return new Map([...found].map(([account, profile]) => [account, toProfile(profile)]));
   }
 
@@ -412,7 +416,9 @@ export class Client extends Management {
   }
 
   async updateRoom(room: string, details: Room): Promise<void> {
-    const payload = { ntype: Nodes.UpdateRoom, roommap: { [room]: details } };
+    // The result of `roomDetails` may be passed back, but its read-only `kind` is no number as on the wire.
+    const kind = typeof details.kind === "string" ? undefined : details.kind;
+    const payload = { ntype: Nodes.UpdateRoom, roommap: { [room]: { ...details, kind } } };
     await this.call({ kind: "write", command: Command.Nodes, payload });
   }
 

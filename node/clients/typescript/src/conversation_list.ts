@@ -10,7 +10,7 @@ import {
   unseenAfter,
   type WireConversation,
 } from "./extension.ts";
-import { type Conversation, conversationId, type Message, mentionsAccount } from "./model.ts";
+import { type Conversation, conversationId, isOwnMessage, type Message, mentionsAccount } from "./model.ts";
 import { Ranking } from "./ranking.ts";
 
 const UNREAD_MAX = 100;
@@ -217,8 +217,9 @@ export class ConversationList {
 
 /** Takes the message as the server has stored it, so not decrypted. */
 export function afterMessage(message: Message, me: string): Changes {
-  const [{ mid, from }, preview] = [message, { ...message, data: undefined }];
-  if (from === me) return { preview, sentMid: mid };
+  const [{ mid, silent }, preview] = [message, { ...message, data: undefined }];
+  if (isOwnMessage(message, me)) return { preview, sentMid: mid };
+  if (silent) return { preview };
   return { preview, received: [mid], mentioned: mentionsAccount(message, me) ? [mid] : [] };
 }
 

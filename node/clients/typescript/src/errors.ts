@@ -43,6 +43,8 @@ export class TimError extends Error {
   readonly reason?: string;
   /** The account that an `encryption` error is about, or that has stopped a streamed message. */
   readonly account?: string;
+  /** How long a room's slow mode (`TIM-P235`) still refuses this account's messages. */
+  readonly retryAfterMs?: number;
 
   constructor(
     kind: ErrorKind,
@@ -56,6 +58,7 @@ export class TimError extends Error {
     this.reason = options.reason;
     this.account = options.account;
     this.timCode = /^TIM-[A-Z]\d{3}/.exec(message)?.[0];
+    this.retryAfterMs = Number(/^TIM-P235 .*try again in (\d+) ms/.exec(message)?.[1]) || undefined;
   }
 
   /** Whether the server may accept the same request later. */

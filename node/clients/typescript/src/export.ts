@@ -4,7 +4,7 @@ import type { Client } from "./client.ts";
 import type { DeviceKeys } from "./device_keys.ts";
 import { TimError } from "./errors.ts";
 import { type Contact, type HistoryMessage, toTarget } from "./extension.ts";
-import { type Conversation, conversationId } from "./model.ts";
+import { BACKEND, type Conversation, conversationId } from "./model.ts";
 import { toUtf8 } from "./platform.ts";
 import type { PrivateContacts } from "./private_contacts.ts";
 import { type Int64, toBase64 } from "./wire.ts";
@@ -34,7 +34,9 @@ async function* exportRecords(client: Client, name?: string, keys?: DeviceKeys):
   const profile = (await client.profiles([client.account])).get(client.account);
   if (profile) yield { type: "profile", profile: toBean(profile) };
 
-  const summaries = (await client.allConversations()).filter(({ invited }) => !invited);
+  const all = [...(await client.allConversations()), ...(await client.archivedRooms())];
+  // A room that is archived between the two requests is in both lists.
+  const summaries = [...new Map(all.map((each) => [each.key, each])).values()].filter(({ invited }) => !invited);
   for (const { conversation, contact = "none", encrypted, pinned, muted } of summaries) {
     const { account, room = "" } = conversation;
     const record = await (account ? contactRecord(client, account, contact, hasKeys) : roomRecord(client, room));
@@ -75,7 +77,10 @@ const toBean = ({ createtime, ...fields }: { createtime?: Int64 }) => ({
 
 async function roomRecord(client: Client, room: string): Promise<object> {
   const details = (await client.roomDetails([room])).get(room);
-  return { type: "room", room, relation: "member", details: details && toBean(details) };
+  // The format has the wire's fields, where the name is in `extra` and `kind` is a number.
+  const kind = Number.isSafeInteger(Number(details?.kind)) ? Number(details?.kind) : details?.kind;
+  const bean = details && { ...toBean(details), name: undefined, kind };
+  return { type: "room", room, relation: "member", details: bean };
 }
 
 /** Leaves out a fingerprint that has changed or whose record is invalid. */
@@ -124,7 +129,9 @@ async function* privateRecords(contacts: PrivateContacts): AsyncGenerator<object
 }
 
 function messageFields(message: HistoryMessage): object {
-  const { mid, from, timestamp: sentAt, text, data, udtype, udshow, extra, replyTo, editedAt, attachment } = message;
+  // The format names the sender. An import would take a displayed author for it.
+  const from = message.backend ? BACKEND : message.from;
+  const { mid, timestamp: sentAt, text, data, udtype, udshow, extra, replyTo, editedAt, attachment } = message;
   if (message.unreadable) return { mid, from, sentAt, encrypted: true, unreadable: message.unreadable.explanation };
   const extend = Object.entries(message.extend ?? {}).filter(([key]) => !key.startsWith("tim."));
   const reactions = message.reactions.map(({ account, text }) => ({ account, text }));

@@ -75,6 +75,18 @@ export interface ConversationSummary {
   contact?: Contact;
   /** Rooms only, like the fields below. */
   topic?: string;
+  /** The name under which the backend has declared the room. */
+  name?: string;
+  /** An application-defined 64-bit integer, in decimal. */
+  kind?: string;
+  /** The room's application-defined strings, up to 1 KiB. */
+  extend?: Record<string, string>;
+  /** Set if `extend` lacks its largest entries. The room's details have them all. */
+  extendTruncated?: boolean;
+  /** Set if the backend has archived the room. Only `archivedRooms` lists it then. */
+  archived?: boolean;
+  /** The pause that the room demands between two messages of a member who is no moderator. */
+  slowModeSeconds?: number;
   members?: number;
   /** Whether this account is the founder or a manager. */
   moderator: boolean;
@@ -218,12 +230,13 @@ interface Target {
   room?: string;
 }
 
-type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil";
+type Converted = "key" | "conversation" | "timestamp" | "preview" | "mutedUntil" | "kind";
 export interface WireConversation extends Target, Partial<Omit<ConversationSummary, Converted>> {
   key: string;
   timestamp: Int64;
   preview?: Payload;
   mutedUntil?: Int64;
+  kind?: Int64;
 }
 
 interface WireReaction {
@@ -327,6 +340,12 @@ export function toSummary(wire: WireConversation, me: string): ConversationSumma
     encrypted: wire.encrypted ?? false,
     contact: wire.contact,
     topic: wire.topic,
+    name: wire.name,
+    kind: wire.kind?.toString(),
+    extend: wire.extend,
+    extendTruncated: wire.extendTruncated,
+    archived: wire.archived,
+    slowModeSeconds: wire.slowModeSeconds,
     members: wire.members,
     moderator: wire.moderator ?? false,
     closed: wire.closed ?? false,

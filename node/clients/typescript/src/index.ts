@@ -39,6 +39,7 @@ export type { MessageWriter, StreamOptions } from "./message_writer.ts";
 export type { ClientOptions } from "./messaging.ts";
 export {
   type Attachment,
+  BACKEND,
   type Content,
   type Conversation,
   conversationId,
@@ -46,6 +47,7 @@ export {
   type EditedContent,
   type Events,
   type GrowingMessage,
+  isOwnMessage,
   type Member,
   type Message,
   mentionsAccount,

@@ -164,12 +164,27 @@ export class Messaging extends Session {
     return { conversations, removed: page.removed ?? [], token: page.token ?? "", more: page.more ?? false };
   }
 
-  /** Fetches all conversations, including hidden ones if the server can list them. */
-  async allConversations(): Promise<ConversationSummary[]> {
+  /** Fetches all conversations except archived rooms, including hidden ones if the server can list them. */
+  allConversations(): Promise<ConversationSummary[]> {
+    return this.#fetchList();
+  }
+
+  /** Fetches the rooms that the backend has archived, which no other list has. */
+  async archivedRooms(): Promise<ConversationSummary[]> {
+    // A server of 0.8.0 ignores the field, and returns the usual list.
+    return (await this.#fetchList(true)).filter(({ archived }) => archived);
+  }
+
+  async #fetchList(archived?: true): Promise<ConversationSummary[]> {
     const all = new Map<string, ConversationSummary>();
     let page: Response = {};
     do {
-      page = await this.request("conversations", { token: page.token, limit: PAGE_SIZE, includeHidden: true });
+      page = await this.request("conversations", {
+        token: page.token,
+        limit: PAGE_SIZE,
+        includeHidden: true,
+        archived,
+      });
       for (const key of page.removed ?? []) all.delete(key);
       for (const wire of page.conversations ?? []) all.set(wire.key, toSummary(wire, this.account));
     } while (page.more);

@@ -4,6 +4,7 @@ import { toAccount } from "./address.ts";
 import type { TimError } from "./errors.ts";
 import type { ConversationSummary } from "./extension.ts";
 import type { WaitingWrites } from "./network.ts";
+import { fromUtf8 } from "./platform.ts";
 import type { PrivateContact, PrivateMessage } from "./private_model.ts";
 import { fromBase64, type Int64, type Payload, toBase64, toMillis } from "./wire.ts";
 
@@ -81,8 +82,14 @@ export interface Message extends Content, Protection {
   /** In the result of an encrypted `send`: the members that cannot read it. */
   excluded?: Member[];
   conversation: Conversation;
-  /** The sender's account ID. */
+  /** The sender's account ID. With `backend`, the author to display, or `|system` if there is none. */
   from: string;
+  /** Set if the backend has posted it to a room. It is then not the own message of `from`: see `isOwnMessage`. */
+  backend?: boolean;
+  /** With `backend`: set if it is never unread, and should cause no notification. */
+  silent?: boolean;
+  /** With `backend`: the only members who can read it. Undefined if all can. */
+  visibleTo?: string[];
   /** Set if the server vouches that the sender is a bot. */
   bot?: boolean;
   /** A 64-bit integer in decimal, the same in every copy. */
@@ -180,6 +187,10 @@ export interface Profile {
 }
 
 export interface Room {
+  /** The name under which the backend has declared the room. The title to show is `topic`. */
+  readonly name?: string;
+  /** An application-defined 64-bit integer, in decimal. */
+  readonly kind?: string;
   founder?: string;
   managers?: string[];
   topic?: string;
@@ -273,6 +284,8 @@ const Key = {
   DeclaredName: "tim.declaredName",
   Incomplete: "tim.incomplete",
 } as const;
+/** The sender of the backend's messages. No account can have this ID. */
+export const BACKEND = "|system";
 const EVERYONE = "*";
 /** The server's limits, which it cannot enforce inside an encrypted message. */
 const MENTIONS_MAX = 50;
@@ -283,12 +296,17 @@ type Mentions = NonNullable<Content["mentions"]>;
 const toMentions = (list: string): Mentions =>
   list === EVERYONE ? "everyone" : list.split(",", MENTIONS_MAX).filter(({ length }) => length <= ID_LENGTH_MAX);
 
-/** Whether another account has mentioned `account` in this message or its latest edit, by its ID or as one of everyone. */
+/** Whether `account` has sent the message itself. The backend can post one that only displays it as the author. */
+export const isOwnMessage = ({ from, backend }: Pick<Message, "from" | "backend">, account: string): boolean =>
+  from === account && !backend;
+
+/** Whether someone else has mentioned `account` in this message or its latest edit, by its ID or as one of everyone. */
 export const mentionsAccount = (
-  { from, mentions, addedMentions }: Pick<Message, "from" | "mentions" | "addedMentions">,
+  message: Pick<Message, "from" | "backend" | "mentions" | "addedMentions">,
   account: string,
 ): boolean =>
-  from !== account && [mentions, addedMentions].some((each) => each === "everyone" || each?.includes(account));
+  !isOwnMessage(message, account) &&
+  [message.mentions, message.addedMentions].some((each) => each === "everyone" || each?.includes(account));
 
 /** Returns `extend` with the mentions and the marks, which it holds in both plain and encrypted messages. */
 export function toExtend({ extend, mentions, addedMentions, forwarded, burnable }: Content): Content["extend"] {
@@ -367,7 +385,19 @@ export function toMessage(wire: Payload, me: string): Message {
     text: wire.dataString,
     data: wire.dataBinary === undefined ? undefined : fromBase64(wire.dataBinary),
     udtype: wire.udtype,
-    ...fromWireExtend(wire.extend),
+    // Only the server can name this sender, while any client could write the keys.
+    ...(from === BACKEND && room ? fromBackendExtend : fromWireExtend)(wire.extend),
+  };
+}
+
+function fromBackendExtend(keys: Record<string, string> = {}): Partial<Message> {
+  const { "tim.from": from, "tim.silent": silent, "tim.visible_to": member, ...extend } = keys;
+  return {
+    ...fromWireExtend(extend),
+    backend: true,
+    ...(from && { from }),
+    ...(silent === "1" && { silent: true }),
+    ...(member && { visibleTo: [member] }),
   };
 }
 
@@ -394,9 +424,16 @@ function fromWireExtend(keys: Record<string, string> = {}): Partial<Message> {
 /** The key of a room's `extend` that holds `mentionEveryone`. */
 const MENTION_EVERYONE = "tim.mention_everyone";
 
-export function toRoom(wire: Room): Room {
+export function toRoom(wire: Room & Pick<Payload, "extra">): Room {
+  const name = wire.extra?.["tim.name"];
+  const room = {
+    ...wire,
+    ...(name && { name: fromUtf8(fromBase64(name)) }),
+    // It arrives as a number unless it is large.
+    ...(wire.kind !== undefined && { kind: String(wire.kind) }),
+  };
   const { [MENTION_EVERYONE]: rule, ...extend } = wire.extend ?? {};
-  return rule === "members" || rule === "leaders" ? { ...wire, extend, mentionEveryone: rule } : wire;
+  return rule === "members" || rule === "leaders" ? { ...room, extend, mentionEveryone: rule } : room;
 }
 
 /** Only the flags in `extend` count, which the server sets. */

@@ -19,6 +19,8 @@ export interface Failure {
   failureCode: string;
   /** The fields of the `TimError`, if it was one. */
   cause?: Pick<TimError, "kind" | "code" | "status" | "reason" | "account">;
+  /** After a refusal by slow mode (`TIM-P235`): from when a retry can succeed, in Unix milliseconds by this device's clock. */
+  retryAt?: number;
 }
 
 export type StoredMessage = Omit<Message, "conversation"> & Partial<Omit<HistoryMessage, keyof Message>>;
@@ -322,8 +324,11 @@ export class TimelineState<Extra extends object = object> {
     if (known && (known.id !== id || known.from !== from)) this.dropFrom(mid);
   }
 
-  #pending({ from, id }: Pick<Item, "from" | "id">, is: (item: Item) => boolean): Item | undefined {
-    return id ? this.items.find((item) => is(item) && item.id === id && item.from === from) : undefined;
+  #pending(
+    { from, id, backend }: Pick<Item, "from" | "id" | "backend">,
+    is: (item: Item) => boolean,
+  ): Item | undefined {
+    return id && !backend ? this.items.find((item) => is(item) && item.id === id && item.from === from) : undefined;
   }
 
   #growing(name: Pick<Item, "from" | "id">): Item | undefined {

@@ -3,8 +3,8 @@
 import { isShowable } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
-import { displayAddress, isNetworkId } from "@timcluster/client";
-import { isLocal } from "../conversations/summaries.js";
+import { BACKEND, displayAddress, isNetworkId } from "@timcluster/client";
+import { isLocal, SYSTEM } from "../conversations/summaries.js";
 
 /** @import { Profile, Room } from "@timcluster/client" */
 /** @import { Messenger, StoredValue } from "@timcluster/client/app" */
@@ -81,8 +81,8 @@ class Cache {
   }
 
   /** @param {string} id @param {Profile & Room} details */
-  #set(id, { topic = "", name: fullName = topic, nickName, cover, handle, ...flags }) {
-    const name = flags.deleted ? "" : safeName(nickName || fullName);
+  #set(id, { name: fullName = "", topic = fullName, nickName, cover, handle, ...flags }) {
+    const name = flags.deleted ? "" : safeName(nickName || topic);
     const known = this.entries.get(id);
     this.entries.set(id, {
       ...flags,
@@ -150,6 +150,7 @@ export class People {
 
   /** Returns the name to show to this user, which marks a person who has left. @param {string} account */
   name(account) {
+    if (account === SYSTEM || account === BACKEND) return t`System`;
     if (isLocal(account)) return this.contacts.get(account) ?? "…";
     const name = this.#private.get(account) || this.publicName(account);
     return this.profile(account)?.deactivated && !this.isDeleted(account) ? t`${name} (deactivated)` : name;

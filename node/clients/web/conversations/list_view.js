@@ -87,7 +87,7 @@ function previewText(chat, summary) {
   if (!preview && summary.encrypted) return t`End-to-end encrypted`;
   if (!preview) return contact === "self" ? t`Keep notes and files here` : t`No messages yet`;
   const namesSender = contact !== "self" && (conversation.account === undefined || preview.from === chat.me);
-  return `${namesSender ? `${chat.author(preview.from)}: ` : ""}${excerpt(preview)}`;
+  return `${namesSender ? `${chat.author(preview.from, preview.backend)}: ` : ""}${excerpt(preview)}`;
 }
 
 /** Returns the text that is waiting for the user. @type {(chat: Chat, conversation: Conversation) => string} */

@@ -26,7 +26,7 @@ function toChoice(chat: Chat, message: HistoryMessage): Choice {
     subject: chat.subject(summary),
     time: listTime(timestamp),
     isNew: summary.unseenMentions?.some((each) => each.mid === mid),
-    text: [`${chat.author(from)}: ${excerpt(message)}`],
+    text: [`${chat.author(from, message.backend)}: ${excerpt(message)}`],
     run: () => select(conversation, mid),
   };
 }

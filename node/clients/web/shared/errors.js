@@ -138,6 +138,7 @@ export function describe(error, context) {
   }
   // The server's text ends with the new home's URL or ID.
   if (error.timCode === "TIM-P214") return movedText(error.message.replace(/^.* (wss?:\/\/)?|\/.*/g, ""));
+  if (error.retryAfterMs) return t`Slow mode is on. Wait ${Math.ceil(error.retryAfterMs / 1000)} s and try again.`;
   if (error.reason === "rewind") return outdatedText();
   if (error.code === undefined && !error.reason && (error.kind === "timeout" || error.kind === "disconnected")) {
     return t`The server is not responding. Check your connection and try again.`;

@@ -16,7 +16,9 @@ const AT = /[@＠]/;
 /** Returns the accounts that the user can mention. @param {Chat} chat @param {Conversation} conversation */
 export function candidates(chat, conversation) {
   const { members, items } = chat.thread(conversation);
-  return [...new Set(members ?? items.map(({ from }) => from))].filter((account) => account !== chat.me);
+  return [...new Set(members ?? items.flatMap(({ from, backend }) => (backend ? [] : from)))].filter(
+    (account) => account !== chat.me,
+  );
 }
 
 /**

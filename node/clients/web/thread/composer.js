@@ -8,6 +8,7 @@ import { late } from "../shared/late.js";
 import { addedTo, awaitedForMentions, mentionsIn } from "../text/mentions.js";
 import { loaded } from "../on_demand.js";
 import { isPrivate } from "../conversations/summaries.js";
+import { isOwnMessage } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { DraftTargets, Media } from "@timcluster/client/app" */
@@ -205,7 +206,7 @@ export function composer(root, chat, conversation, sent) {
   field.addEventListener("keydown", (event) => {
     if (isComposing(event)) return;
     if (names?.handle(event)) return event.preventDefault();
-    const last = thread.items.findLast(({ from, state }) => from === chat.me && state === "sent");
+    const last = thread.items.findLast((item) => isOwnMessage(item, chat.me) && item.state === "sent");
     if (isSendKey(event)) form.requestSubmit();
     else if (event.key === "Escape" && !context.hidden) cancel();
     else if (event.key === "ArrowUp" && !field.value && last) compose("edit", last);

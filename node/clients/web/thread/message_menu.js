@@ -10,6 +10,7 @@ import { t } from "../shared/i18n.js";
 import { ownReaction } from "./message_view.js";
 import { messageLink } from "../shared/navigation.js";
 import { openPerson, report } from "../on_demand.js";
+import { BACKEND, isOwnMessage } from "@timcluster/client";
 
 /** @import { Action } from "../shared/dialogs.js" */
 /** @import { Host } from "./message_view.js" */
@@ -25,7 +26,7 @@ export function showActions({ chat, conversation, canWrite, mayEraseOthers, burn
   if (state === "sending") return showMenu(anchor, [upload ? { ...discard, label: t`Cancel upload` } : discard]);
   if (state === "failed")
     return showMenu(anchor, [{ label: t`Retry`, run: () => attempt(timeline.retry(id)) }, discard]);
-  const isMine = item.from === chat.me;
+  const isMine = isOwnMessage(item, chat.me);
   const isCurrent = watchRewinds(chat.thread(conversation));
   /** @param {Action[]} all */
   const guarded = (all) => all.map((action) => ({ ...action, run: () => isCurrent() && action.run() }));
@@ -58,7 +59,7 @@ export function showActions({ chat, conversation, canWrite, mayEraseOthers, burn
       run: () => attempt(chat.messenger.timeline(conversation).pin(mid, !isPinned), "pin"),
     });
   }
-  if (account === undefined && !isMine) {
+  if (account === undefined && item.from !== chat.me && item.from !== BACKEND) {
     actions.push({ label: t`View profile`, run: () => attempt(openPerson(chat, item.from)) });
   }
   const removals = item.reactions.flatMap(({ account: author, text }) => {

@@ -9,7 +9,7 @@ import { late } from "../shared/late.js";
 import { clip, LABEL_LENGTH_MAX } from "../shared/limits.js";
 import { EVERYONE } from "../text/mentions.js";
 import { openPerson, panels } from "../on_demand.js";
-import { mentionsAccount } from "@timcluster/client";
+import { BACKEND, isOwnMessage, mentionsAccount } from "@timcluster/client";
 import { textView } from "../text/text_view.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -55,14 +55,14 @@ export function messageView(host, first) {
   let item = first;
   const { chat, conversation } = host;
   const thread = chat.thread(conversation);
-  const isMine = item.from === chat.me;
+  const isMine = isOwnMessage(item, chat.me);
   const showsSender = !isMine && conversation.account === undefined;
   /** @param {string} className */
   const part = (className) => element("div", { className });
   const [day, avatar, quote, media] = [part("day"), part(""), part("reply"), part("media")];
   const [meta, reactions, note] = [part("meta"), part("reactions"), part("note")];
   const [author, divider, forwarded, controls] = [part("author"), part("divider"), part("forwarded"), part("controls")];
-  const showAuthor = () => attempt(openPerson(chat, item.from));
+  const showAuthor = () => item.from !== BACKEND && attempt(openPerson(chat, item.from));
   // A keyboard reaches the person through the message's menu.
   const authorButton = showsSender && button("", showAuthor, { className: "person-name", tabIndex: -1 });
   if (showsSender) avatar.addEventListener("click", showAuthor);
@@ -83,7 +83,7 @@ export function messageView(host, first) {
   /** @param {Row} row */
   function update({ item: current, summary, startsDay, startsRun, startsUnread, isLast }) {
     item = current;
-    const name = chat.author(item.from);
+    const name = chat.author(item.from, item.backend);
     node.className = `${isMine ? "mine" : "theirs"}${startsRun ? " first" : ""}`;
     node.classList.toggle("unreadable", Boolean(item.unreadable));
     node.classList.toggle("mentioned", item.state === "sent" && mentionsAccount(item, chat.me));
@@ -156,7 +156,7 @@ export function membershipView(chat, { from, state }) {
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
   const original = replyTo ? chat.thread(conversation).timeline.lookUp(replyTo) : undefined;
-  const name = original ? chat.author(original.from) : t`Reply`;
+  const name = original ? chat.author(original.from, original.backend) : t`Reply`;
   const absent = original ? t`Deleted message` : original === null ? "…" : t`Unavailable message`;
   const text = original?.state === "sent" ? excerpt(original) : absent;
   render(target, replyTo && [name, text], () => {
@@ -182,14 +182,15 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state, voi
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement, isBot?: boolean) => void} */
 function drawMeta(
   { chat, conversation },
-  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, unsaved, extend },
+  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, unsaved, extend, backend, visibleTo },
   { peerReadMid },
   target,
   isBot,
 ) {
   const { receipts, pins } = chat.thread(conversation).snapshot;
   let [symbol, receipt] = ["", ""];
-  if (from === chat.me && state !== "erased" && state !== "growing") {
+  const isMine = isOwnMessage({ from, backend }, chat.me);
+  if (isMine && state !== "erased" && state !== "growing") {
     const readers = Object.entries(receipts).flatMap(([account, read]) =>
       account !== from && read >= mid ? account : [],
     );
@@ -204,7 +205,9 @@ function drawMeta(
   const isPinned = state === "sent" && pins.some((pin) => pin.mid === mid);
   const waiting = chat.waiting.find((one) => one.conversation && keyOf(one.conversation) === keyOf(conversation));
   const labels = [
-    from === chat.me && state === "sent" && mid >= (waiting?.firstMid ?? Infinity) && t`on one server only`,
+    backend && t`automatic`,
+    visibleTo && t`only visible to you`,
+    isMine && state === "sent" && mid >= (waiting?.firstMid ?? Infinity) && t`on one server only`,
     state === "growing" && t`writing…`,
     state === "sent" && incomplete && t`incomplete`,
     editedAt && !callRecords.text?.({ extend }) && t`edited`,

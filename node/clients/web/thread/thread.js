@@ -1,6 +1,7 @@
 // A conversation's timeline, with what only the page knows of it: joins and leaves, and the reading position. No DOM.
 
 import { isLocal, keyOf } from "../conversations/summaries.js";
+import { isOwnMessage } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
 /** @import { Timeline, TimelineItem, TimelineSnapshot } from "@timcluster/client/app" */
@@ -130,7 +131,7 @@ export class Thread {
    */
   firstUnread({ readMid, unread }, upTo) {
     const sent = this.items.filter(({ state }) => state === "sent");
-    const all = sent.filter(({ from, mid }) => from !== this.#chat.me && mid > readMid);
+    const all = sent.filter((item) => !isOwnMessage(item, this.#chat.me) && !item.silent && item.mid > readMid);
     const counted = all.filter(({ mid }) => mid <= upTo);
     const isLoaded = counted.length >= unread || !this.snapshot.hasOlder || (sent[0]?.mid ?? Infinity) <= readMid;
     return { mid: all[Math.max(0, counted.length - unread)]?.mid, isLoaded };

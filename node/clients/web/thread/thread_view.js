@@ -1,7 +1,7 @@
 // An open conversation: the scrolling messages, and below them the composer or the reason why there is none.
 
 import { isPrivate, SYSTEM } from "../conversations/summaries.js";
-import { TimError } from "@timcluster/client";
+import { TimError, isOwnMessage } from "@timcluster/client";
 import { composer } from "./composer.js";
 import { arrowKeys, buttonList, find, keyedList, setText, template, toast, watchIdle } from "../shared/dom.js";
 import { attempt } from "../shared/errors.js";
@@ -216,7 +216,11 @@ export class ThreadView {
         return item;
       }
       const startsDay = !previous || daysAgo(previous.timestamp) !== daysAgo(item.timestamp);
-      const follows = isRun && previous?.from === item.from && item.timestamp - previous.timestamp < RUN_GAP_MS;
+      const follows =
+        isRun &&
+        previous?.from === item.from &&
+        previous.backend === item.backend &&
+        item.timestamp - previous.timestamp < RUN_GAP_MS;
       const startsUnread = item.mid === this.#firstUnread;
       [isRun, previous] = [true, item];
       return {
@@ -328,7 +332,7 @@ export class ThreadView {
     const mentions = this.#unseenMentions.length;
     this.#toMention.hidden = mentions === 0 || !isLooking;
     setText(this.#toMention, t`Mentions: ${mentions}`);
-    const others = items.filter(({ from, state }) => from !== chat.me && state === "sent");
+    const others = items.filter((item) => !isOwnMessage(item, chat.me) && !item.silent && item.state === "sent");
     const unseen = this.#hasNewer ? unread : others.filter(({ mid }) => mid > Math.max(this.#seen, readMid)).length;
     this.#newer.hidden = this.#atEnd;
     setText(this.#newer, unseen > 0 ? t`${unseen < UNREAD_MAX ? unseen : "99+"} new ↓` : t`Latest ↓`);
@@ -447,7 +451,7 @@ export class ThreadView {
       }
       first = isCounted
         ? locate().mid
-        : thread.items.find(({ mid, from }) => mid > summary.readMid && from !== chat.me)?.mid;
+        : thread.items.find((item) => item.mid > summary.readMid && !item.silent && !isOwnMessage(item, chat.me))?.mid;
       this.#firstUnread = first;
     };
     return this.#move(load, () => {

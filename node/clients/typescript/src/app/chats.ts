@@ -2,7 +2,7 @@
 
 import { toAccount } from "../address.ts";
 import { type ConversationSummary, toWatchedRoom } from "../extension.ts";
-import { type Conversation, conversationId, type Event, type Notice, OdType } from "../model.ts";
+import { type Conversation, conversationId, type Event, isOwnMessage, type Notice, OdType } from "../model.ts";
 import { Ranking } from "../ranking.ts";
 import type { TimelineState } from "../timeline_state.ts";
 import { Chat, type ChatHost, SYSTEM } from "./chat.ts";
@@ -215,9 +215,9 @@ export class Chats {
   async #apply([name, value]: Event): Promise<void> {
     let change: (state: TimelineState) => void;
     if (name === "message") {
-      const { conversation, from, id, mid, odType } = value;
-      const isNews = odType === OdType.Message && from !== this.parts.client.account;
-      this.#viewOf(conversation)?.setTyping(from, false);
+      const { conversation, from, id, mid, odType, backend, silent } = value;
+      const isNews = odType === OdType.Message && !silent && !isOwnMessage(value, this.parts.client.account);
+      if (!backend) this.#viewOf(conversation)?.setTyping(from, false);
       change = (state) => {
         state.add(value);
         if (isNews) this.events.add({ type: "message", conversation, mid, id });

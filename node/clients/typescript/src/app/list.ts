@@ -17,10 +17,21 @@ export const blankSummary = (conversation: Conversation, topic?: string): Conver
   toSummary({ ...toTarget(conversation), key: conversationId(conversation), timestamp: 0, topic }, "");
 
 function toPreview(conversation: Conversation, item: TimelineItem): Message {
-  const { id, mid, from, timestamp, text, udtype, extend, replyTo, mentions, upload } = item;
+  const { id, mid, from, timestamp, text, udtype, extend, replyTo, mentions, upload, backend } = item;
   const attachment = upload ? { id: "", name: upload.name, mediaType: "", size: upload.size ?? 0 } : item.attachment;
   const stamp = { id, mid, timestamp, timestampNs: `${timestamp}000000`, odType: OdType.Message };
-  return { ...stamp, conversation, from, text, udtype, extend, replyTo, mentions, attachment };
+  return {
+    ...stamp,
+    conversation,
+    from,
+    text,
+    udtype,
+    extend,
+    replyTo,
+    mentions,
+    attachment,
+    ...(backend && { backend }),
+  };
 }
 
 /** By the server's entry, so that the result stays the same object. */

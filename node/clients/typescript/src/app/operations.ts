@@ -30,6 +30,7 @@ export const roomCalls = (client: AppClient, changed: (room: string) => void) =>
     client,
     [
       "rooms",
+      "archivedRooms",
       "searchRooms",
       "banned",
       "blockedRooms",

@@ -5,7 +5,7 @@
 import { sizeOf } from "../attachments.ts";
 import { backoffMs } from "../backoff.ts";
 import { outdatedMid, TimError } from "../errors.ts";
-import { type Content, type Conversation, checkMessageId, newMessageId } from "../model.ts";
+import { type Content, type Conversation, checkMessageId, isOwnMessage, newMessageId } from "../model.ts";
 import { type Channel, submit } from "../submission.ts";
 import { type Failure, type Item, isUnsent, type Upload } from "../timeline_state.ts";
 import type { Change } from "./app_client.ts";
@@ -324,7 +324,7 @@ export class Outbox {
   async #findInHistory({ chat, item }: Entry): Promise<boolean> {
     for (let [pages, before] = [0, undefined as number | undefined]; pages < SEARCHED_PAGES_MAX; pages++) {
       const { messages, more } = await this.#host.client.historyPage(chat.conversation, { before, limit: 100 });
-      const found = messages.find(({ id, from }) => id === item.id && from === item.from);
+      const found = messages.find((message) => message.id === item.id && isOwnMessage(message, item.from));
       if (found) chat.state.add(found, item);
       if (found || !more) return found !== undefined;
       before = messages.at(-1)?.mid;
@@ -340,6 +340,7 @@ function toFailure(error: Error): Failure {
   const local = error.message === TARGET_LOST ? "targetLost" : error instanceof StorageError ? "fileLost" : "other";
   const [timCode] = /^TIM-[A-Z]\d{3}/.exec(error.message) ?? [];
   if (!(error instanceof TimError)) return { failureCode: timCode ?? local };
-  const { kind, code, status, reason, account } = error;
-  return { failureCode: timCode ?? reason ?? local, cause: { kind, code, status, reason, account } };
+  const { kind, code, status, reason, account, retryAfterMs } = error;
+  const wait = retryAfterMs && { retryAt: Date.now() + retryAfterMs };
+  return { failureCode: timCode ?? reason ?? local, cause: { kind, code, status, reason, account }, ...wait };
 }

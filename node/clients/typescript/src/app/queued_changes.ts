@@ -34,5 +34,14 @@ function apply(target: TimelineItem, queued: TimelineItem): TimelineItem {
     return { ...target, reactions: [...others, ...own] };
   }
   const { key, id, mid } = target;
-  return { key, id, mid, from: target.from, timestamp: target.timestamp, state: "erased", reactions: [] };
+  return {
+    key,
+    id,
+    mid,
+    from: target.from,
+    backend: target.backend,
+    timestamp: target.timestamp,
+    state: "erased",
+    reactions: [],
+  };
 }

@@ -91,6 +91,7 @@ export class TimelineView implements Timeline {
 
   async edit(mid: number, content: string | Content): Promise<string> {
     checkMid(mid);
+    if (this.#current(mid)?.backend) throw new TypeError("a message of the backend cannot be edited");
     const isText = typeof content === "string";
     // Without a wait, the edit keeps its place among the caller's other changes.
     const { data, extend, addedMentions } = isText ? (this.#current(mid) ?? (await this.#original(mid))) : content;
