@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-PATM5GPY.js";import"./chunk-CMOO6KFJ.js";import"./chunk-BBE6D3DR.js";import"./chunk-T4QENFDQ.js";export{a as PICTURE,b as PICTURE_PIXELS_MAX,d as attachmentView,c as fileLabel};

@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-RZAXELDT.js";import"./chunk-K34OKCUJ.js";import"./chunk-CMOO6KFJ.js";import"./chunk-T4QENFDQ.js";export{b as acceptPrivately,a as invitePrivately,d as privateActions,c as privateIdentity};

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-3TEZFFVP.js";import"./chunk-P7KSTFNI.js";import"./chunk-T4QENFDQ.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
