@@ -83,7 +83,7 @@ fn select(page: Vec<Entry>, account: &AccountId, since_ms: i64) -> (Vec<Mid>, Op
     (own.map(Entry::mid).collect(), next)
 }
 
-/// Returns the `count` IDs from `first` on that one step can visit, and the one at which the next would begin.
+/// Returns the IDs from `first` on that one step can visit, and the one at which the next would begin.
 fn ids_of_step(
     ids: impl Iterator<Item = [u8; 16]>,
     first: [u8; 16],
