@@ -110,10 +110,20 @@ impl Service {
         } else if wanted.has_newer_fields() {
             return Err(needs_level("declaring more than a room's members and details"));
         }
-        if let Some(members) = &wanted.members {
-            self.check_members(tenant, members, member_names).await?;
+        if let Err(error) = self.check_lists(&id, tenant, &wanted, member_names).await {
+            // A late retry may name an account that was deleted since. Only a failure pays for this read.
+            if !self.is_outdated(&id, &wanted.fields).await? {
+                return Err(error);
+            }
+            return Ok(DeclaredRoom {
+                id,
+                change: Change::Unchanged,
+                members: Applied {
+                    is_superseded: true,
+                    ..Applied::default()
+                },
+            });
         }
-        self.check_moderators(&id, &wanted).await?;
 
         let (room, is_new) = self.ensure_declared(&id, declaration, &wanted.fields).await?;
         let modified = if is_ordered {
@@ -153,6 +163,32 @@ impl Service {
             change,
             members: applied,
         })
+    }
+
+    #[crate::boxed]
+    async fn check_lists(
+        &self,
+        id: &RoomId,
+        tenant: &Tenant,
+        wanted: &WantedRoom,
+        names: &BTreeMap<AccountId, String>,
+    ) -> Result<(), Error> {
+        if let Some(members) = &wanted.members {
+            self.check_members(tenant, members, names).await?;
+        }
+        self.check_moderators(id, wanted).await
+    }
+
+    /// Returns whether the room exists with a higher revision.
+    #[crate::boxed]
+    async fn is_outdated(&self, id: &RoomId, fields: &Redeclaration) -> Result<bool, Error> {
+        if fields.revision.is_none() {
+            return Ok(false);
+        }
+        let databases = &self.runtime.databases;
+        let found = databases.rooms(std::slice::from_ref(id)).await?.pop().flatten();
+        let found = found.filter(|room| !room.cancelled);
+        Ok(found.is_some_and(|room| matches!(fields.apply(&room), Err(Refusal::Superseded))))
     }
 
     fn orders_declarations(&self) -> bool {

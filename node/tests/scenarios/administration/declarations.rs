@@ -427,6 +427,12 @@ async fn declaration_keeps_bans_other_keys_and_higher_revisions() {
     let declared = api(&it, "PUT", path, second, 200).await;
     assert_eq!(names_in(&declared, "banned"), set(&["bob"]));
     assert_eq!(api(&it, "PUT", path, first, 200).await["superseded"], true);
+    for (revision, is_stale) in [(1, true), (2, false)] {
+        let invalid = json!({"members": ["name:nobody"], "revision": revision});
+        let (status, response) = it.call(0, &it.admin, ("PUT", path), invalid).await;
+        assert_eq!(status == 200, is_stale, "{response}");
+        assert_eq!(response["superseded"].as_bool(), is_stale.then_some(true));
+    }
     let found = api(&it, "GET", path, NULL, 200).await;
     let fields = ["members", "revision", "archived", "slowModeSeconds", "extend"].map(|field| &found[field]);
     assert_eq!(
