@@ -54,6 +54,7 @@ impl Evidence {
             | StoreError::DamagedRow { .. }
             | StoreError::RowTooNew { .. }
             | StoreError::TooLarge { .. }
+            | StoreError::TooManyWithheld { .. }
             | StoreError::RepairPending
             | StoreError::ReplayPending { .. }
             | StoreError::RewindUnconfirmed

@@ -192,7 +192,7 @@ async fn page_in(
             until,
         };
         let allowance = query.remaining(&entries, bytes, least);
-        let asked = withholding.widened(allowance);
+        let asked = withholding.widened(transaction.database.name(), allowance)?;
         let mut page = transaction.page(&query.conversation, piece, asked).await?;
         let withheld_until = withholding.apply(&mut page, allowance);
         if let Some(last) = withheld_until {

@@ -2,7 +2,7 @@
 
 mod driver;
 
-use tim_catalogue::{Cause, Report, repartition, storage};
+use tim_catalogue::{Cause, Report, protocol, repartition, storage};
 use tim_core::feature::FeatureLevel;
 use tim_core::id::{DatabaseName, Slot, Term};
 
@@ -264,6 +264,10 @@ pub enum StoreError {
         bytes: usize,
         limit: usize,
     },
+    /// A page of history would have to pass over too many messages for other members. Nothing changed; needs
+    /// a smaller page.
+    #[error("database {database}: a page of history has passed over {limit} messages for other members")]
+    TooManyWithheld { database: DatabaseName, limit: usize },
     /// A fence refused the operation: the caller's epoch is stale, or the range is closing or has moved.
     /// Nothing changed; retry with a newer map.
     #[error("database {database}: the fence rejected access to slot {slot}")]
@@ -428,6 +432,7 @@ impl StoreError {
             | Self::OtherAccountIds { .. }
             | Self::ProtectionOmitted { .. }
             | Self::TooLarge { .. }
+            | Self::TooManyWithheld { .. }
             | Self::UnknownSchema { .. }
             | Self::BackfillPending { .. }
             | Self::TargetNotEmpty { .. }
@@ -476,6 +481,7 @@ impl StoreError {
             Self::ProtectionOmitted { .. } => &storage::PROTECTION_OMITTED,
             Self::DamagedRow { .. } => &storage::DAMAGED_ROW,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
+            Self::TooManyWithheld { .. } => &protocol::REFUSED_BY_A_RULE,
             Self::FenceRefused { .. } => &storage::FENCE_REFUSED,
             Self::StaleTerm { .. } => &repartition::STALE_TERM,
             Self::StepRefused { .. } => &repartition::STEP_REFUSED,
@@ -499,6 +505,9 @@ impl StoreError {
             | Self::UnsupportedServer { reason, .. } => reason.remedy(),
             Self::Overloaded { .. } => {
                 Some("retry later; if it persists, raise storage.connections_max or add nodes or databases")
+            }
+            Self::TooManyWithheld { .. } => {
+                Some("request a smaller page, or have the backend delete messages with visibleTo")
             }
             _ => None,
         };

@@ -68,8 +68,8 @@ pub(super) fn with<T>(access: impl FnOnce(&mut Trace) -> T) -> Option<T> {
 pub(crate) fn note_result(database: &DatabaseName, error: Option<&StoreError>) {
     with(|trace| match error {
         Some(StoreError::Overloaded { .. }) => trace.is_throttled = true,
-        // It is retried with a newer map.
-        Some(StoreError::FenceRefused { .. }) => {}
+        // The first is retried with a newer map, and the second concerns only one room.
+        Some(StoreError::FenceRefused { .. } | StoreError::TooManyWithheld { .. }) => {}
         _ => trace.note(database, error.map(StoreError::report)),
     });
 }

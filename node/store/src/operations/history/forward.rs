@@ -78,7 +78,7 @@ pub(super) async fn page_after(
                 until: end.min(Seq(position.0 + MOST_PLACES)),
             };
             let allowance = found.remaining();
-            let asked = withholding.widened(allowance);
+            let asked = withholding.widened(transaction.database.name(), allowance)?;
             let mut page = transaction.page(conversation, piece, asked).await?;
             let withheld_until = withholding.apply(&mut page, allowance);
             let last = found.add(page).map(|last| last.seq);
