@@ -26,9 +26,9 @@ async fn log(databases: &Databases, conversation: ConversationId) -> Vec<Entry> 
     entries
 }
 
-async fn send(it: &Administered, from: &str, (field, to): (&str, &str), text: &str) -> Value {
+async fn send(it: &Administered, id: i64, from: &str, (field, to): (&str, &str), text: &str) -> Value {
     let path = format!("/accounts/{from}/messages");
-    let mut body = json!({"text": text});
+    let mut body = json!({"id": id, "text": text});
     body[field] = json!(to);
     it.must("POST", &path, body).await["message"]["number"].clone()
 }
@@ -41,23 +41,24 @@ async fn populate(it: &Administered) -> (String, String, String) {
     let room = founder.new_room(PRIVATE, &[&alice]).await;
     founder.close().await;
     let long = "x".repeat(60_000);
-    for (to, back, history) in [
-        (("peer", &*bob), ("peer", &*alice), format!("history/{bob}")),
+    for (first_id, to, back, history) in [
+        (100, ("peer", &*bob), ("peer", &*alice), format!("history/{bob}")),
         (
+            200,
             ("room", &*room),
             ("room", &*room),
             format!("rooms/{room}/history"),
         ),
     ] {
-        let own = send(it, &alice, to, "draft").await;
-        let other = send(it, &bob, back, "said by Bob").await;
+        let own = send(it, first_id, &alice, to, "draft").await;
+        let other = send(it, first_id + 1, &bob, back, "said by Bob").await;
         let path = format!("/accounts/{alice}/{history}/{own}");
         it.must("PUT", &path, json!({"text": "edited"})).await;
         let path = format!("/accounts/{alice}/{history}/{other}/reaction");
         it.must("PUT", &path, json!({"text": "+"})).await;
         // Each of the two conversations fills a page.
-        for _ in 0..18 {
-            send(it, &alice, to, &long).await;
+        for id in first_id + 2..first_id + 20 {
+            send(it, id, &alice, to, &long).await;
         }
     }
     let told = json!({"accounts": [alice], "text": "you have won"});

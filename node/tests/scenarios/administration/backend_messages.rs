@@ -239,6 +239,10 @@ async fn message_for_one_member_reaches_no_other() {
     assert_eq!(received.data_string.as_deref(), Some("last"));
     online.close().await;
 
+    // The four newest entries of a conversation are never packed.
+    for id in 5..8 {
+        order.post(json!({"id": id, "text": "later"})).await;
+    }
     let cluster = &mut order.it.cluster;
     cluster.terminate(0).await;
     let age = format!(
@@ -253,8 +257,8 @@ async fn message_for_one_member_reaches_no_other() {
         })
         .await;
     for (name, expected) in [
-        ("buyer", vec!["public", SECRET, "last"]),
-        ("seller", vec!["public", "last"]),
+        ("buyer", vec!["public", SECRET, "last", "later", "later", "later"]),
+        ("seller", vec!["public", "last", "later", "later", "later"]),
     ] {
         let mut late = cluster.login(0, name).await;
         let mut backlog = late.offline().await;

@@ -29,6 +29,9 @@ const VOLATILE: [&str; 9] = [
     "expiresAt",
     "expiresUnixMillis",
 ];
+/// What precedes such a number within a string. An export's records are one string, so their quotes are
+/// escaped.
+const VOLATILE_NUMBERS: [&str; 2] = ["(frame ", r#"\"exportedAt\":"#];
 
 /// Returns a well-formed account or room ID that has never existed, and that differs for each `id`.
 pub(crate) fn missing_id(id: &str) -> String {
@@ -86,13 +89,16 @@ impl Frames {
         bodies.find_map(|body| body.pointer(pointer).cloned())
     }
 
-    /// Replaces IDs, and removes the volatile fields, the order of lists and the frame number in an error.
+    /// Replaces IDs, and removes the volatile fields, the order of lists, the frame number in an error and
+    /// the time of an export.
     pub(crate) fn comparable(&self, ids: &[(String, String)]) -> Self {
         let comparable = |text: &str| {
             let mut text = replaced(text, ids);
-            if let Some((start, end)) = text.split_once("(frame ") {
-                let end = end.trim_start_matches(|c: char| c.is_ascii_digit());
-                text = format!("{start}(frame N{end}");
+            for label in VOLATILE_NUMBERS {
+                if let Some((start, end)) = text.split_once(label) {
+                    let end = end.trim_start_matches(|c: char| c.is_ascii_digit());
+                    text = format!("{start}{label}N{end}");
+                }
             }
             let mut body = json(&text);
             mask(&mut body);
