@@ -128,6 +128,14 @@ impl From<Report> for Error {
             cause if *cause == node::REGISTRAR_UNAVAILABLE || *cause == storage::REWOUND => {
                 Self::Unavailable(cause, report.observed().to_owned())
             }
+            // The database works, and a retry would fail again.
+            cause if *cause == protocol::TOO_MANY_WITHHELD => {
+                let detail = format!(
+                    "too many messages in this page are for other members; {}",
+                    cause.remedy
+                );
+                Self::refused(ErrorCode::Parameters, cause, detail)
+            }
             cause => Self::Database(cause),
         }
     }

@@ -18,7 +18,8 @@ use tim_wire::structs::operation::REVOKE;
 use tim_wire::{Tid, TimMessage};
 use utoipa::ToSchema;
 
-/// The new content of a message. It replaces all three fields.
+/// The new content of a message. An account's edit replaces all three fields, and the backend's edit only
+/// those that it names.
 #[derive(Deserialize, ToSchema)]
 pub(super) struct MessageEdit {
     /// Message text.
@@ -41,6 +42,10 @@ impl MessageEdit {
         if self.text.is_none() && self.data.is_none() {
             return Err(Problem::field("text", "text or data is required"));
         }
+        self.named_fields()
+    }
+
+    fn named_fields(self) -> Result<TimMessage, Problem> {
         let data = self.data.map(|data| bytes("data", &data)).transpose()?;
         Ok(TimMessage {
             od_type: EDIT,
@@ -93,6 +98,9 @@ pub(super) async fn edit_in_room(
 
 /// Edits a message that the backend has posted, also in a closed room.
 ///
+/// Omitted fields stay unchanged, and an empty value clears one. `extend` replaces all keys. Send a message's
+/// edits one after another, because concurrent edits can undo each other.
+///
 /// A message with `visibleTo` cannot be edited. Delete it, and post another.
 #[utoipa::path(put, path = "/api/v1/rooms/{room}/history/{number}", tag = "messages",
     operation_id = "editBackendMessage", params(("room" = RoomRef, Path, description = "Room ID."), ("number" = String, Path, description = "The message's `number` (its `mid`).")),
@@ -103,8 +111,15 @@ pub(super) async fn edit_as_backend(
     Body(given): Body<MessageEdit>,
 ) -> Result<StatusCode, Problem> {
     let chat = Chat::Room(caller.room("room", &room).await?);
+    if given.text.is_none() && given.data.is_none() && given.extend.is_none() {
+        return Err(Problem::field("text", "text, data or extend is required"));
+    }
+    let mut edit = given.named_fields()?;
     let principal = Principal::backend();
-    send(Actor { caller, principal }, (chat, &number), given.message()?).await
+    let target = (&chat, operations::message_number(&number)?);
+    let send_path = &caller.service.send_path;
+    send_path.complete_backend_edit(target, &mut edit).await?;
+    send(Actor { caller, principal }, (chat, &number), edit).await
 }
 
 /// Sets or removes an account's reaction to a direct message.

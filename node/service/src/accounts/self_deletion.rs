@@ -8,6 +8,7 @@ use super::passwords::Stored;
 use super::requester::Secret;
 use super::{Accounts, LoginName, Requester, deletion, imported, jwt};
 use crate::error::Error;
+use crate::fields::required;
 use crate::principal::Principal;
 use tim_catalogue::node::ISSUER_KEYS_UNREADABLE;
 use tim_core::conversation::SentMessages;
@@ -26,12 +27,13 @@ impl Accounts {
         principal: &Principal,
         requester: Requester,
         name: Option<&str>,
-        password: &str,
+        password: Option<&str>,
     ) -> Result<(), Error> {
         self.refuse_address(&principal.account, "deleting the account")?;
         if !self.runtime.config.accounts.self_deletion {
             return Err(Error::SelfDeletionDisabled);
         }
+        let password = required(password, "password")?;
         self.limits.check_login_limit(requester, Secret::Password)?;
         let account = &principal.account;
         let auth = TimAuth {

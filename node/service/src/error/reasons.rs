@@ -217,7 +217,7 @@ fn of_conversation(refusal: Refusal) -> Explanation {
         Refusal::RoomClosed => rule(
             "room_closed",
             "the room is closed",
-            "ask a manager or an administrator to reopen it",
+            "ask whoever closed it to reopen it; only the app's backend can reopen a declared room",
         ),
         Refusal::TooManyAnnotations => rule(
             "too_many_annotations",

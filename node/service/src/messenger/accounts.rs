@@ -130,7 +130,7 @@ impl Service {
         requester: Requester,
         request: &TimRequest,
     ) -> Result<TimResponse, Error> {
-        let password = required(request.password.as_deref(), "password")?;
+        let password = request.password.as_deref();
         let name = request.name.as_deref();
         self.accounts
             .delete_own(principal, requester, name, password)

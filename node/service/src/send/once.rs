@@ -4,6 +4,7 @@ use super::SendPath;
 use super::submit::Prepared;
 use crate::chat::{Chat, Visibility};
 use crate::command::{Body, Command};
+use crate::content::edit::RESERVED_PREFIX;
 use crate::error::Error;
 use crate::principal::Principal;
 use crate::tim;
@@ -124,6 +125,39 @@ impl SendPath {
             .messages
             .iter()
             .any(|(_, annotated)| annotated.edit.is_some()))
+    }
+
+    /// Fills the fields that an edit of the backend omits with the message's present content, because a
+    /// stored edit replaces all of it.
+    #[crate::boxed]
+    pub async fn complete_backend_edit(
+        &self,
+        target: (&Chat, Mid),
+        edit: &mut TimMessage,
+    ) -> Result<(), Error> {
+        let (chat, mid) = target;
+        let conversation = chat.conversation(&AccountId::system());
+        let (visibility, mids) = (Visibility::all(), [mid]);
+        let databases = &self.runtime.databases;
+        let page = databases
+            .messages_by_mid(&conversation, &visibility, &mids, tim_store::MAX_BODY_BYTES)
+            .await?;
+        let present = page.messages.first().and_then(|(entry, annotated)| {
+            let body = annotated.edit.as_ref().map_or(&entry.body, |latest| &latest.body);
+            Envelope::open(body).ok()?.message().ok()
+        });
+        // The home refuses the edit of a message that does not exist.
+        let Some(mut present) = present else {
+            return Ok(());
+        };
+        // The message keeps its reserved keys anyway, and an edit must not repeat its mentions.
+        if let Some(extend) = &mut present.extend {
+            extend.retain(|key, _| !key.starts_with(RESERVED_PREFIX));
+        }
+        edit.data_string = edit.data_string.take().or(present.data_string);
+        edit.data_binary = edit.data_binary.take().or(present.data_binary);
+        edit.extend = edit.extend.take().or(present.extend);
+        Ok(())
     }
 
     /// Returns whether a send hook can replace the content of the principal's messages.

@@ -10,11 +10,13 @@ use crate::command::Transient;
 use crate::error::Error;
 use crate::principal::Principal;
 use std::sync::Arc;
-use tim_core::conversation::Standing;
+use tim_catalogue::protocol::REFUSED_BY_A_RULE;
+use tim_core::conversation::{Rank, Standing};
 use tim_core::id::{AccountId, RoomId};
 use tim_core::time::Moment;
 use tim_node_runtime::session::{Destination, Outgoing, ROUTE_TTL, Receiver, Recipients, Relayed, Route};
 use tim_node_runtime::{clock, random};
+use tim_wire::ErrorCode;
 use tim_wire::frame::BigData;
 
 /// Each of the first messages along a route has its own lookup, so that a call signal finds a session that
@@ -94,7 +96,7 @@ impl SendPath {
                     .await?;
                 (since, self.locate([to.clone()].into(), 1).await)
             }
-            Receiver::Room(room) => self.room_destination(room, &from.account).await?,
+            Receiver::Room(room) => self.room_destination(room, from).await?,
         };
         Ok(Route {
             until: since.plus_ms(ROUTE_TTL.as_millis() as u64),
@@ -107,11 +109,24 @@ impl SendPath {
     async fn room_destination(
         &self,
         room: &RoomId,
-        sender: &AccountId,
+        from: &Principal,
     ) -> Result<(Moment, Destination), Error> {
         let runtime = &self.runtime;
         let now = clock::now();
-        let members = self.access.writable_room(room, sender).await?.members;
+        let sender = &from.account;
+        let found = self.access.writable_room(room, sender).await?;
+        // Nothing records when a transient message was sent, so slow mode cannot pace it.
+        let is_exempt = from.is_administered() || found.rank(sender) > Rank::Plain;
+        if found.declared_state().slow_mode_seconds > 0 && !is_exempt {
+            let detail =
+                "in slow mode only moderators can send transient messages; send an ordinary message instead";
+            return Err(Error::refused(
+                ErrorCode::PermissionDenied,
+                &REFUSED_BY_A_RULE,
+                detail,
+            ));
+        }
+        let members = found.members;
         if members <= SMALL_ROOM_MEMBERS_MAX {
             let mut others = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
             others.retain(|member| member != sender);

@@ -682,4 +682,14 @@ causes! {
         remedy: "send it again after the time in the error",
         severity: Stays,
     }
+
+    TOO_MANY_WITHHELD = "TIM-P243" {
+        name: "too_many_withheld",
+        reason: "TooManyWithheld",
+        what: "A page of history would pass over too many messages for other members.",
+        why: "The room has a long run of messages whose visibleTo names other accounts.",
+        meaning: "Nothing changed. The same request fails again.",
+        remedy: "request a smaller page, or have the backend delete messages with visibleTo",
+        severity: Stays,
+    }
 }

@@ -481,7 +481,7 @@ impl StoreError {
             Self::ProtectionOmitted { .. } => &storage::PROTECTION_OMITTED,
             Self::DamagedRow { .. } => &storage::DAMAGED_ROW,
             Self::TooLarge { .. } => &storage::TOO_LARGE,
-            Self::TooManyWithheld { .. } => &protocol::REFUSED_BY_A_RULE,
+            Self::TooManyWithheld { .. } => &protocol::TOO_MANY_WITHHELD,
             Self::FenceRefused { .. } => &storage::FENCE_REFUSED,
             Self::StaleTerm { .. } => &repartition::STALE_TERM,
             Self::StepRefused { .. } => &repartition::STEP_REFUSED,
@@ -505,9 +505,6 @@ impl StoreError {
             | Self::UnsupportedServer { reason, .. } => reason.remedy(),
             Self::Overloaded { .. } => {
                 Some("retry later; if it persists, raise storage.connections_max or add nodes or databases")
-            }
-            Self::TooManyWithheld { .. } => {
-                Some("request a smaller page, or have the backend delete messages with visibleTo")
             }
             _ => None,
         };

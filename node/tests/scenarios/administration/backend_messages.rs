@@ -3,12 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
+use crate::support::people::to_room;
 use crate::support::person::{ROOM_HISTORY, texts};
 use crate::support::raw::DOMAIN;
 use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, eventually, http, sqlite};
 use serde_json::{Value, json};
+use tim_wire::Command;
 use tim_wire::extension::message::DISPLAYED_AUTHOR;
+use tim_wire::structs::operation::STREAM;
 
 const SECRET: &str = "confidential";
 
@@ -155,8 +158,38 @@ async fn backend_passes_the_limits_of_members_and_owns_its_messages() {
     it.must("PUT", &path, edit).await;
     let history = format!("/rooms/{room}/history");
     assert!(order.text("GET", &history, "").await.contains("Returned"));
+    // An edit keeps the fields that it omits.
+    for (change, text) in [
+        (json!({"extend": {"state": "inspected"}}), "Returned"),
+        (json!({"text": "Returned twice"}), "Returned twice"),
+    ] {
+        it.must("PUT", &path, change).await;
+        let page = order.text("GET", &history, "").await;
+        assert!(page.contains(text) && page.contains("inspected"), "{page}");
+    }
     it.must("DELETE", &path, Value::Null).await;
     assert!(!order.text("GET", &history, "").await.contains("Returned"));
+}
+
+#[tim_macros::scenario]
+async fn slow_mode_leaves_transient_messages_to_moderators() {
+    let it = Administered::start_on(TestCluster::prepare(1, &["d0"]), "").await;
+    let support = it.register("support").await;
+    let buyer = it.register("buyer").await;
+    let rules = json!({"members": [support, buyer], "moderators": [support], "slowModeSeconds": 5});
+    let declared = it.must("PUT", "/rooms/name:sale", rules).await;
+    let room = declared["room"].as_str().unwrap();
+    let mut member = it.cluster.login(0, "buyer").await;
+    member.offline().await;
+    let message = to_room(room, STREAM, "live");
+    member.send_struct(Command::Message, &message).await;
+    let (code, info) = member.refusal(Command::Message).await;
+    assert!(code == 4105 && info.contains("slow mode"), "{info}");
+    let mut moderator = it.cluster.login(0, "support").await;
+    moderator.offline().await;
+    moderator.send_struct(Command::Message, &message).await;
+    let received = member.skip_to_text("live").await;
+    assert_eq!(received.from_tid.unwrap().node, support);
 }
 
 #[tim_macros::scenario]
