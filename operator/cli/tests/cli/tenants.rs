@@ -122,7 +122,10 @@ fn account_is_banned_exported_and_deleted(place: &Place) {
     let run = |arguments: Vec<&str>| document(place, "account-action", &arguments);
     let is_banned = || {
         let list = document(place, "account-list", &["accounts", "list", "--domain", "shop"]);
-        !list["items"][0]["blockedUntilUnixMillis"].is_null()
+        // The imported accounts are in the same domain.
+        let mut items = list["items"].as_array().unwrap().iter();
+        let listed = items.find(|item| item["account"] == created["account"]).unwrap();
+        !listed["blockedUntilUnixMillis"].is_null()
     };
     for more in [&["--for", "1h"][..], &[]] {
         run(dave("ban", more));
