@@ -111,18 +111,7 @@ impl Service {
             return Err(needs_level("declaring more than a room's members and details"));
         }
         if let Err(error) = self.check_lists(&id, tenant, &wanted, member_names).await {
-            // A late retry may name an account that was deleted since. Only a failure pays for this read.
-            if !self.is_outdated(&id, &wanted.fields).await? {
-                return Err(error);
-            }
-            return Ok(DeclaredRoom {
-                id,
-                change: Change::Unchanged,
-                members: Applied {
-                    is_superseded: true,
-                    ..Applied::default()
-                },
-            });
+            return self.superseded(&id, &wanted.fields).await?.ok_or(error);
         }
 
         let (room, is_new) = self.ensure_declared(&id, declaration, &wanted.fields).await?;
@@ -179,16 +168,34 @@ impl Service {
         self.check_moderators(id, wanted).await
     }
 
-    /// Returns whether the room exists with a higher revision.
+    /// Returns the result of a declaration whose room has a higher revision. Call it once the members have
+    /// been refused: a late retry may name an account that was deleted since.
+    ///
+    /// # Errors
+    /// If the room cannot be read.
     #[crate::boxed]
-    async fn is_outdated(&self, id: &RoomId, fields: &Redeclaration) -> Result<bool, Error> {
+    pub async fn superseded(
+        &self,
+        id: &RoomId,
+        fields: &Redeclaration,
+    ) -> Result<Option<DeclaredRoom>, Error> {
         if fields.revision.is_none() {
-            return Ok(false);
+            return Ok(None);
         }
         let databases = &self.runtime.databases;
         let found = databases.rooms(std::slice::from_ref(id)).await?.pop().flatten();
         let found = found.filter(|room| !room.cancelled);
-        Ok(found.is_some_and(|room| matches!(fields.apply(&room), Err(Refusal::Superseded))))
+        if !found.is_some_and(|room| matches!(fields.apply(&room), Err(Refusal::Superseded))) {
+            return Ok(None);
+        }
+        Ok(Some(DeclaredRoom {
+            id: id.clone(),
+            change: Change::Unchanged,
+            members: Applied {
+                is_superseded: true,
+                ..Applied::default()
+            },
+        }))
     }
 
     fn orders_declarations(&self) -> bool {

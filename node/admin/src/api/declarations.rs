@@ -335,12 +335,19 @@ pub(super) async fn room(
         name: name.clone(),
         tenant: Tenant::new(&namespace.domain.unwrap_or_default()),
     };
-    let members = caller.members("members", given.members.as_deref()).await?;
-    let moderators = caller.members("moderators", given.moderators.as_deref()).await?;
+    let members = caller.members("members", given.members.as_deref()).await;
+    let moderators = caller.members("moderators", given.moderators.as_deref()).await;
     let fields = given.into_fields()?;
     let id = tim_node_service::names::room_id(&service.runtime, &name, declaration.tenant.as_str())?;
-    let concerned = Concerned::from(members.ids.as_deref().unwrap_or_default()).room(id.as_str());
+    let listed = members.as_ref().ok().and_then(|members| members.ids.as_deref());
+    let concerned = Concerned::from(listed.unwrap_or_default()).room(id.as_str());
     let work = async move {
+        let (members, moderators) = match (members, moderators) {
+            (Ok(members), Ok(moderators)) => (members, moderators),
+            (Err(problem), _) | (_, Err(problem)) => {
+                return service.superseded(&id, &fields).await?.ok_or(problem);
+            }
+        };
         let wanted = WantedRoom {
             fields,
             members: members.ids,

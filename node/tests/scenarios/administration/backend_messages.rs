@@ -192,6 +192,16 @@ async fn slow_mode_leaves_transient_messages_to_moderators() {
     assert_eq!(received.from_tid.unwrap().node, support);
 }
 
+async fn check_refused_combinations(order: &Order) {
+    for body in [
+        json!({"id": 3, "text": SECRET, "visibleTo": []}),
+        json!({"id": 3, "text": SECRET, "visibleTo": [order.buyer], "mentions": ["*"]}),
+        json!({"id": 3, "text": SECRET, "visibleTo": [order.buyer], "extend": {"tim.attachment": "1"}}),
+    ] {
+        assert_eq!(order.try_post(body).await.0, 400);
+    }
+}
+
 #[tim_macros::scenario]
 async fn message_for_one_member_reaches_no_other() {
     let mut cluster = TestCluster::prepare(1, &["d0"]);
@@ -255,13 +265,7 @@ async fn message_for_one_member_reaches_no_other() {
             "{path}"
         );
     }
-    for body in [
-        json!({"id": 3, "text": SECRET, "visibleTo": []}),
-        json!({"id": 3, "text": SECRET, "visibleTo": [order.buyer], "mentions": ["*"]}),
-        json!({"id": 3, "text": SECRET, "visibleTo": [order.buyer], "extend": {"tim.attachment": "1"}}),
-    ] {
-        assert_eq!(order.try_post(body).await.0, 400);
-    }
+    check_refused_combinations(&order).await;
 
     // Messages arrive in order, so the session has passed the secret when it gets this one.
     let last = order.post(json!({"id": 4, "text": "last"})).await;
