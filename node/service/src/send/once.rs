@@ -137,7 +137,8 @@ impl SendPath {
     ) -> Result<(), Error> {
         let (chat, mid) = target;
         let conversation = chat.conversation(&AccountId::system());
-        let (visibility, mids) = (Visibility::all(), [mid]);
+        let visibility = Visibility::all();
+        let mids = [mid];
         let databases = &self.runtime.databases;
         let page = databases
             .messages_by_mid(&conversation, &visibility, &mids, tim_store::MAX_BODY_BYTES)
