@@ -41,7 +41,11 @@ pub(super) async fn export(
     let account = caller.account("account", &account).await?;
     let service = Arc::clone(&caller.service);
     let id = account.clone();
-    let work = async move { Ok(service.export_account(&id, query.after.as_deref()).await?) };
+    let shows_suspended = caller.tenant().is_none();
+    let work = async move {
+        let after = query.after.as_deref();
+        Ok(service.export_account(&id, after, shows_suspended).await?)
+    };
     let page = caller.change("export_account", Some(&account), work).await?;
     Ok(Json(AccountExport {
         lines: page.lines,

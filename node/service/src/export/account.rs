@@ -15,13 +15,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tim_core::conversation::{Entry, EntryKind, SentMessages, Windows};
 use tim_core::id::{AccountId, ConversationId, Seq};
 use tim_node_runtime::clock;
-use tim_store::Listed;
 use tim_store::history::OwnRows;
 use tim_store::report::{Position, Query, ReportId};
+use tim_store::{Listed, ListedConversation};
 
 /// A page visits at most this many conversations, and reads at most this many pieces of their logs.
 const CONVERSATIONS_MAX: usize = 200;
@@ -152,12 +152,14 @@ fn is_of_earlier_owner(
 }
 
 impl Service {
-    /// Returns a page of an account's export. `after` is the `next` of the previous page.
+    /// Returns a page of an account's export. `after` is the `next` of the previous page. Only a caller
+    /// without a tenant may set `shows_suspended`, because those conversations belong to other tenants.
     #[crate::boxed]
     pub async fn export_account(
         &self,
         account: &AccountId,
         after: Option<&str>,
+        shows_suspended: bool,
     ) -> Result<ExportPage, Error> {
         let place = after.map(Place::decode).transpose()?;
         self.accounts.refuse_address(account, "exporting the account")?;
@@ -193,12 +195,12 @@ impl Service {
                     Step::Conversations { first, after: None }
                 }
                 Step::Conversations { first, after } => {
-                    return Ok(
-                        match self.add_conversations(&mut page, account, first, after).await? {
-                            Some(step) => page.stop_at(step),
-                            None => page.end(),
-                        },
-                    );
+                    let adding = self.add_conversations(&mut page, account, first, after, shows_suspended);
+                    let next = adding.await?;
+                    return Ok(match next {
+                        Some(step) => page.stop_at(step),
+                        None => page.end(),
+                    });
                 }
             };
         }
@@ -237,6 +239,7 @@ impl Service {
         account: &AccountId,
         first: ConversationId,
         begun: Option<u64>,
+        shows_suspended: bool,
     ) -> Result<Option<Step>, Error> {
         let databases = &self.runtime.databases;
         // A long list is cached, so only the first page on this node reads it.
@@ -251,6 +254,17 @@ impl Service {
         let due = due.split_off(&first);
         let later = due.keys().nth(CONVERSATIONS_MAX).copied();
         let ids = Vec::from_iter(due.keys().take(CONVERSATIONS_MAX).copied());
+        let mut shown = Vec::new();
+        for (conversation, what) in due.iter().take(CONVERSATIONS_MAX) {
+            shown.push(ListedConversation {
+                conversation: *conversation,
+                what: what.clone(),
+            });
+        }
+        if !shows_suspended {
+            shown = databases.active_in_list(account, shown).await?;
+        }
+        let shown = BTreeSet::from_iter(shown.into_iter().map(|listed| listed.conversation));
         let readers = Vec::from_iter(ids.iter().map(|id| (*id, account.clone())));
         let states = databases.conversation_states(&ids).await?;
         let rows = databases.own_rows(&readers).await?;
@@ -260,6 +274,9 @@ impl Service {
             .map(|stored| stored.created_ns);
 
         for (((conversation, what), state), own) in due.into_iter().zip(states).zip(rows) {
+            if !shown.contains(&conversation) {
+                continue;
+            }
             let begun = begun.filter(|_| conversation == first);
             if begun.is_none() {
                 page.add(records::conversation(account, &what, state.relations, &own));
