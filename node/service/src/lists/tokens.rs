@@ -174,7 +174,7 @@ mod tests {
     use tim_core::inbox::{Item, Key, MAX_CONVERSATIONS};
 
     #[tokio::test]
-    async fn full_list_gets_a_suffix_once_every_node_accepts_it() {
+    async fn longest_list_gets_a_suffix_once_every_node_accepts_it() {
         let account = AccountId::new("me").unwrap();
         let item = |number: usize, fingerprint| Item {
             key: Key((number as u64).to_le_bytes()[..6].try_into().unwrap()),
