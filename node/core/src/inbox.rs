@@ -16,6 +16,8 @@ pub use scan::{LoggedEvent, MAX_UNREAD, Mentions, Scan};
 pub use token::{BadToken, Changes, MAX_CONVERSATIONS, Token};
 pub use visibility::{HistoryRange, Visibility};
 
+use std::cmp::{Ordering, Reverse};
+
 use crate::conversation::{Relation, Relations, Side, Standing};
 use crate::id::{AccountId, Seq, Version};
 
@@ -74,10 +76,33 @@ pub struct Item {
 }
 
 impl Item {
-    /// Returns the value by which the list is sorted.
+    /// Returns the value by which the list is sorted. Clients sort by the same rule.
     #[must_use]
     pub fn order(&self) -> impl Ord + Copy + use<> {
-        (std::cmp::Reverse((self.pinned, self.timestamp_ns)), self.key)
+        (Reverse((self.pinned, self.timestamp_ns)), AsText(self.key))
+    }
+}
+
+/// Orders keys as their text in Base64url, which is all that clients know of them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct AsText(Key);
+
+impl Ord for AsText {
+    fn cmp(&self, other: &Self) -> Ordering {
+        const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+        let number = |Key([k0, k1, k2, k3, k4, k5])| u64::from_be_bytes([0, 0, k0, k1, k2, k3, k4, k5]);
+        let mine = number(self.0);
+        let theirs = number(other.0);
+        // The first character that differs decides. Each stands for 6 bits.
+        let shift = (mine ^ theirs).checked_ilog2().unwrap_or(0) / 6 * 6;
+        let character = |bits: u64| ALPHABET[((bits >> shift) % 64) as usize];
+        character(mine).cmp(&character(theirs))
+    }
+}
+
+impl PartialOrd for AsText {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -27,7 +27,7 @@ impl ConversationList {
         Ok(shown
             .ranked
             .iter()
-            .map(|entry| Conversation::clone(entry))
+            .map(|entry| entry.conversation.clone())
             .collect())
     }
 
@@ -64,7 +64,10 @@ impl ConversationList {
             for (id, local) in state.local.changed_since(seen) {
                 // A draft or an unsent message keeps a conversation in the list.
                 if local.shown_entry().is_some() || local.has_own_content() {
-                    changed.entries.push(entry(state, id, local));
+                    changed.entries.push(Entry {
+                        key: local.shown_entry().map(|it| it.key.clone()).unwrap_or_default(),
+                        conversation: entry(state, id, local),
+                    });
                 } else {
                     changed.removed.push(id.clone());
                 }
@@ -77,10 +80,17 @@ impl ConversationList {
     }
 }
 
+#[derive(Clone, PartialEq)]
+struct Entry {
+    /// The server's name for it, which orders those with the same time. Empty until the server lists it.
+    key: String,
+    conversation: Conversation,
+}
+
 /// The conversations that may differ from a handle's, as they are at `version`.
 struct Changed {
     version: Version,
-    entries: Vec<Conversation>,
+    entries: Vec<Entry>,
     removed: Vec<ConversationId>,
 }
 
@@ -88,8 +98,8 @@ struct Changed {
 #[derive(Default)]
 struct Shown {
     version: Version,
-    ranked: Vec<Arc<Conversation>>,
-    by_id: HashMap<ConversationId, Arc<Conversation>>,
+    ranked: Vec<Arc<Entry>>,
+    by_id: HashMap<ConversationId, Arc<Entry>>,
 }
 
 impl Shown {
@@ -106,15 +116,19 @@ impl Shown {
                 steps.push(ListChange::Remove { index });
             }
         }
-        for conversation in changed.entries {
-            let old = self.by_id.get(&conversation.id);
-            if old.is_some_and(|old| **old == conversation) {
+        for entry in changed.entries {
+            let old = self.by_id.get(&entry.conversation.id);
+            if old.is_some_and(|old| **old == entry) {
                 continue;
             }
+            let looks_alike = old.is_some_and(|old| old.conversation == entry.conversation);
+            let conversation = entry.conversation.clone();
             let old_index = self.remove(&conversation.id);
-            let index = self.insert(Arc::new(conversation.clone()));
+            let index = self.insert(Arc::new(entry));
             if old_index == Some(index) {
-                steps.push(ListChange::Update { index, conversation });
+                if !looks_alike {
+                    steps.push(ListChange::Update { index, conversation });
+                }
                 continue;
             }
             if let Some(index) = old_index {
@@ -125,7 +139,7 @@ impl Shown {
         steps
     }
 
-    fn position(&self, entry: &Conversation) -> usize {
+    fn position(&self, entry: &Entry) -> usize {
         self.ranked.partition_point(|other| rank(other) < rank(entry))
     }
 
@@ -136,16 +150,20 @@ impl Shown {
         Some(index as u32)
     }
 
-    fn insert(&mut self, entry: Arc<Conversation>) -> u32 {
+    fn insert(&mut self, entry: Arc<Entry>) -> u32 {
         let index = self.position(&entry);
-        self.by_id.insert(entry.id.clone(), Arc::clone(&entry));
+        self.by_id
+            .insert(entry.conversation.id.clone(), Arc::clone(&entry));
         self.ranked.insert(index, entry);
         index as u32
     }
 }
 
-fn rank(entry: &Conversation) -> (Reverse<(bool, i64)>, &ConversationId) {
-    (Reverse((entry.is_pinned, entry.timestamp)), &entry.id)
+/// The server's order. The ID only separates the entries that have no key.
+fn rank(entry: &Entry) -> (Reverse<(bool, i64)>, &str, &ConversationId) {
+    let Entry { key, conversation } = entry;
+    let activity = Reverse((conversation.is_pinned, conversation.timestamp));
+    (activity, key.as_str(), &conversation.id)
 }
 
 fn entry(state: &State, id: &ConversationId, local: &Local) -> Conversation {
@@ -186,6 +204,34 @@ mod tests {
 
     use super::*;
 
+    #[tokio::test]
+    async fn conversations_with_the_same_time_are_in_the_order_of_their_keys() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let shared = Arc::new(Shared::new(state));
+        let list = ConversationList::new(Arc::clone(&shared));
+        let direct = ConversationId::Direct {
+            account: "bob".to_owned(),
+        };
+        let room = ConversationId::Room {
+            room: "room".to_owned(),
+        };
+        for ids in [[direct.clone(), room.clone()], [room, direct]] {
+            let keyed = ids.clone().into_iter().zip(["7", "B"]);
+            let store = move |state: &mut State| {
+                for (id, key) in keyed {
+                    let listed = state.edit(&id)?.listed.get_or_insert_default();
+                    key.clone_into(&mut listed.key);
+                    listed.conversation.id = id;
+                }
+                Ok(())
+            };
+            shared.write(store).await.unwrap();
+            let entries = list.snapshot().await.unwrap();
+            assert_eq!(Vec::from_iter(entries.into_iter().map(|it| it.id)), ids);
+        }
+    }
+
     #[test]
     fn steps_keep_a_copy_equal_to_the_sorted_list() {
         let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
@@ -201,13 +247,15 @@ mod tests {
             for number in 0..8 {
                 let room = format!("room{number}");
                 let id = ConversationId::Room { room };
-                let entry = Conversation {
+                let conversation = Conversation {
                     id: id.clone(),
                     is_pinned: random.random_ratio(1, 4),
                     timestamp: random.random_range(0..3),
                     unread: random.random_range(0..2),
                     ..Conversation::default()
                 };
+                let key = "k".repeat(random.random_range(0..3));
+                let entry = Entry { key, conversation };
                 if random.random_ratio(1, 4) {
                     model.insert(id, entry.clone());
                     changed.entries.push(entry);
@@ -223,9 +271,9 @@ mod tests {
                     ListChange::Remove { index } => drop(copy.remove(index as usize)),
                 }
             }
-            let mut sorted: Vec<Conversation> = model.values().cloned().collect();
+            let mut sorted: Vec<Entry> = model.values().cloned().collect();
             sorted.sort_by(|one, other| rank(one).cmp(&rank(other)));
-            assert_eq!(copy, sorted);
+            assert_eq!(copy, Vec::from_iter(sorted.into_iter().map(|it| it.conversation)));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 import type { ConversationSummary } from "./extension.ts";
 
-/** Pinned first, then by latest activity. */
+/** Pinned first, then by latest activity, then by key, as the server sorts. */
 const byRank = (a: ConversationSummary, b: ConversationSummary) =>
   Number(b.pinned) - Number(a.pinned) || b.timestamp - a.timestamp || (a.key < b.key ? -1 : 1);
 

@@ -99,6 +99,14 @@ test("the chat page moves a conversation out of its shared pack, and then writes
   assert.deepEqual(await keys(inner, ""), []);
 });
 
+test("the client and the app layer order conversations with the same time by their keys", async () => {
+  const conversations = ["a", "_", "B", "7", "-"].map((key, index) => ({ key, peer: `peer${index}`, timestamp: 1e15 }));
+  const { messenger } = await openLarge({ page: () => ({ conversations, token: "t" }) }, memoryStorage());
+  const lists = [messenger.client.conversations, messenger.conversations.getSnapshot()];
+  await messenger.close();
+  for (const list of lists) assert.equal(list.map(({ key }) => key).join(""), "-7B_a");
+});
+
 test("a ranking equals a sorted list after any changes, and leaves its earlier arrays alone", () => {
   let seed = 1;
   const random = (count) => {

@@ -136,6 +136,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn conversations_with_the_same_time_are_in_the_order_of_their_keys() {
+        let tied = |key| {
+            let item = Item {
+                key: Key(key),
+                fingerprint: 0,
+                pinned: false,
+                timestamp_ns: 7,
+            };
+            (item, Some(TimConversation::default()))
+        };
+        let keys = (1..=u8::MAX).flat_map(|byte| [[byte, 0, 0, 0, 0, 1], [0, 0, 0, 0, 0, byte]]);
+        let mut loaded: VecDeque<_> = keys.map(tied).collect();
+        let mut page = Page::new(&AccountId::new("me").unwrap(), None, usize::MAX).unwrap();
+        assert!(page.add_in_order(&mut loaded, None, usize::MAX));
+        assert_eq!(page.conversations.len(), 510);
+        assert!(page.conversations.is_sorted_by(|one, next| one.key < next.key));
+    }
+
+    #[test]
     fn responses_fit_the_frame_until_the_token_fills_it() {
         let account = AccountId::new("me").unwrap();
         let item = |number| Item {

@@ -17,16 +17,8 @@ pub(super) const PASSWORD: &str = "correct horse";
 const WAIT_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Polls until `check` succeeds.
-pub(super) async fn eventually<T>(check: impl AsyncFnMut() -> Result<T, String>) -> T {
-    eventually_after(Duration::ZERO, check).await
-}
-
-/// Like [`eventually`], for a condition that the app itself may put off by `delay`.
-pub(super) async fn eventually_after<T>(
-    delay: Duration,
-    mut check: impl AsyncFnMut() -> Result<T, String>,
-) -> T {
-    let deadline = Instant::now() + delay + WAIT_TIMEOUT;
+pub(super) async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         match Box::pin(check()).await {
             Ok(value) => return value,

@@ -28,11 +28,8 @@ use tim_client::wire::extension::message::{ATTACHMENT_NAME, REPLY_TO};
 use tim_client::{Credentials, Options};
 use tokio::time::sleep;
 
-use self::device::{Device, PASSWORD, eventually, eventually_after};
+use self::device::{Device, PASSWORD, eventually};
 use self::network::{Mode, Network};
-
-/// The time between the app's periodic syncs of its conversation list.
-const LIST_SYNC_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Nodes on one database, with attachments, and with several sessions per account.
 pub(crate) trait Cluster {
@@ -292,30 +289,13 @@ impl World {
             .for_each(|(id, is_due)| *is_due &= safe.contains(id));
     }
 
-    async fn open_networks(&self) {
+    /// Waits until every device shows the server's history and list.
+    async fn converge(&self) {
         for device in &self.devices {
             device.network.set(Mode::OPEN);
             device.messenger.resume().await;
         }
-    }
-
-    /// A fault can cause a late delivery, from which the app predicts a wrong entry of its list. Only the
-    /// periodic sync replaces that.
-    async fn converge_after_faults(&self) {
-        Box::pin(self.open_networks()).await;
-        eventually(async || self.compare_timelines().await).await;
-        eventually_after(LIST_SYNC_INTERVAL, async || self.compare_list().await).await;
-        Box::pin(self.converge()).await;
-    }
-
-    /// Waits until every device shows the server's history and list.
-    async fn converge(&self) {
-        Box::pin(self.open_networks()).await;
-        eventually(async || {
-            self.compare_timelines().await?;
-            self.compare_list().await
-        })
-        .await;
+        eventually(async || self.compare().await).await;
         let stored = self.stored_ids().await;
         for (id, is_due) in &self.queued {
             let copies = stored.iter().filter(|stored| *stored == id).count();
@@ -326,7 +306,7 @@ impl World {
         }
     }
 
-    async fn compare_timelines(&self) -> Result<(), String> {
+    async fn compare(&self) -> Result<(), String> {
         for device in &self.devices {
             assert_ne!(device.messenger.status(), Status::LoginRequired);
             for view in &device.views {
@@ -364,10 +344,6 @@ impl World {
                 )?;
             }
         }
-        Ok(())
-    }
-
-    async fn compare_list(&self) -> Result<(), String> {
         let mut list = ConversationList::default();
         self.observer
             .client()
@@ -456,7 +432,7 @@ pub(crate) async fn random_history(cluster: &mut impl Cluster, seed: u64, steps:
     cluster.kill(node);
     Box::pin(world.run(&mut random, steps)).await;
     Box::pin(cluster.restart(node)).await;
-    Box::pin(world.converge_after_faults()).await;
+    Box::pin(world.converge()).await;
 
     let safe = world.stored_ids().await.into_iter().collect();
     let snapshot = Box::pin(cluster.snapshot()).await;
@@ -465,7 +441,7 @@ pub(crate) async fn random_history(cluster: &mut impl Cluster, seed: u64, steps:
     Box::pin(cluster.rewind(snapshot)).await;
     world.forgive_losses(safe).await;
     Box::pin(world.run(&mut random, steps)).await;
-    Box::pin(world.converge_after_faults()).await;
+    Box::pin(world.converge()).await;
 
     // A reconnect reloads what is shown, and would hide a delivery that is applied wrongly.
     for _ in 0..steps {

@@ -1,6 +1,5 @@
 //! A copy of the conversation list.
 
-use std::cmp::Reverse;
 use std::collections::HashSet;
 
 use tim_wire::extension::{TimConversation, TimResponse};
@@ -78,7 +77,7 @@ impl ConversationList {
         self.token.as_deref()
     }
 
-    /// Pinned first, then by latest activity.
+    /// Pinned first, then by latest activity, then by key.
     #[must_use]
     pub fn items(&self) -> &[TimConversation] {
         &self.items
@@ -95,8 +94,10 @@ impl ConversationList {
         if self.is_archive {
             self.items.retain(|item| item.archived == Some(true));
         }
-        self.items
-            .sort_by_key(|item| Reverse((item.pinned, item.timestamp)));
+        self.items.sort_by(|one, other| {
+            let by_activity = (other.pinned, other.timestamp).cmp(&(one.pinned, one.timestamp));
+            by_activity.then_with(|| one.key.cmp(&other.key))
+        });
         self.token = page.token.or(self.token.take());
     }
 }
@@ -128,6 +129,16 @@ mod tests {
         list.apply(response);
         let keys: Vec<&str> = list.items().iter().map(|item| item.key.as_str()).collect();
         assert_eq!(keys, ["b"]);
+    }
+
+    #[test]
+    fn conversations_with_the_same_time_are_in_the_order_of_their_keys() {
+        let mut list = ConversationList::default();
+        for key in ["a", "_", "B", "7", "-"] {
+            list.apply(page(&[(key, 1, false)], &[], "1"));
+        }
+        let keys: Vec<&str> = list.items().iter().map(|item| item.key.as_str()).collect();
+        assert_eq!(keys, ["-", "7", "B", "_", "a"]);
     }
 
     #[test]
