@@ -12,6 +12,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { basename, dirname, extname, join, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build, transformSync } from "esbuild";
+import { withoutUnusedMethods } from "./unused_methods.mjs";
 import { textKey } from "./web/shared/text_key.js";
 import chinese from "./web/shared/zh.js";
 
@@ -45,7 +46,8 @@ const STAND_INS = {
   "client.ts ./export.ts": "account/lazy_export.ts",
   "client.ts ./forward.ts": "conversations/lazy_forward.ts",
   "client.ts ./search.ts": "conversations/lazy_search.ts",
-  "client.ts ./message_writer.ts": "shared/unused.ts",
+  "encrypted_messages.ts ./ciphertexts.ts": "encryption/lazy_ciphertexts.ts",
+  "wasm.ts ./wasm_loader.ts": "encryption/lazy_ciphertexts.ts",
   "messaging.ts ./transfers.ts": "media/lazy_transfers.ts",
   "messaging.ts ./encrypted_files.ts": "media/lazy_encrypted_files.ts",
   "platform.ts ./fallbacks.ts": "shared/unused.ts",
@@ -84,8 +86,8 @@ function hashedTranslations() {
   return `export default ${JSON.stringify(hashed)};`;
 }
 
-/** @param {Map<string, string>} additions Code to append to source files. */
-function bundle(additions = new Map()) {
+/** @param {Map<string, string>} replaced The code to use in place of source files. */
+function bundle(replaced = new Map()) {
   /** @param {import("esbuild").PluginBuild} plugin */
   function setup(plugin) {
     // The glue must match the WebAssembly module, which has a fixed URL.
@@ -96,8 +98,8 @@ function bundle(additions = new Map()) {
     });
     plugin.onLoad({ filter: /[/\\]zh\.js$/ }, () => ({ contents: hashedTranslations() }));
     plugin.onLoad({ filter: /\.[jt]s$/ }, ({ path }) => {
-      const added = additions.get(relative(".", path));
-      return added ? { contents: `${readFileSync(path, "utf8")}\n${added}`, loader: "default" } : undefined;
+      const contents = replaced.get(relative(".", path));
+      return contents ? { contents, loader: "default" } : undefined;
     });
   }
   return build({
@@ -125,7 +127,13 @@ async function bundleWithOneCommonChunk() {
   const common = inputs[ENTRY].imports.filter(({ kind, path }) => kind === "import-statement" && !path.startsWith(SDK));
   const code = common.map(({ path }) => `import ${JSON.stringify(resolve(path))};`).join("");
   const parts = Object.values(outputs).flatMap(({ entryPoint }) => entryPoint ?? []);
-  return bundle(new Map(parts.filter((part) => inputs[part].imports.length > 0).map((part) => [part, code])));
+  const bundled = Object.values(outputs).flatMap((output) => Object.entries(output.inputs));
+  const scripts = bundled.flatMap(([file, { bytesInOutput }]) => (bytesInOutput && !file.startsWith("vendor/") ? file : []));
+  const replaced = withoutUnusedMethods([...scripts, BORROWED["wasm/e2ee.js"]], (file) => file.startsWith(SDK));
+  for (const part of parts.filter((part) => inputs[part].imports.length > 0)) {
+    replaced.set(part, `${replaced.get(part) ?? readFileSync(part, "utf8")}\n${code}`);
+  }
+  return bundle(replaced);
 }
 
 /** Returns the licences of the npm packages among the bundled files. @param {string[]} files */

@@ -76,7 +76,7 @@ function showEntrance(problem = "") {
   const isDemo = wantsDemo && hasDemo && !problem;
   const signal = switchTo(isDemo ? "demo" : "login");
   updateOfflineData();
-  if (isDemo) attempt(loaded(import("./demo/demo.js")).then(({ demoView }) => signal.aborted || demoView(signal)));
+  if (isDemo) attempt(loaded(import("./demo/demo.js")).then(({ demoView }) => demoView(signal)));
   else attempt(panels().then(({ loginView }) => signal.aborted || loginView(problem, showMessenger, resume)));
   addEventListener("hashchange", () => showEntrance(), { signal });
 }

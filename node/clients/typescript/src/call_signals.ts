@@ -1,6 +1,6 @@
 // The wire format of calls: docs/protocols/calls.md. Whatever another account has sent is validated here.
 
-import { RING } from "./encrypted_messages.ts";
+import { RING } from "./encrypted_frames.ts";
 import type { Content } from "./model.ts";
 
 const CALL = "timcluster.call";

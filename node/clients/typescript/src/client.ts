@@ -3,7 +3,7 @@
 import { isMeantAsAddress, readAddress, toAccount } from "./address.ts";
 import { outdatedMid, streamStopped, TimError } from "./errors.ts";
 import { exportLines } from "./export.ts";
-import { type HistoryPage, required, toHistoryMessage, toTarget } from "./extension.ts";
+import { required, toTarget } from "./extension.ts";
 import { type ForwardOptions, forwardedContent } from "./forward.ts";
 import { Management } from "./management.ts";
 import { collect, MessageWriter, type StreamOptions } from "./message_writer.ts";
@@ -29,8 +29,7 @@ import {
 import { isNetworkId } from "./network.ts";
 import { CHANGE_PASSWORD, type JobKind } from "./outbox.ts";
 import type { PrivateContacts } from "./private_contacts.ts";
-import { type SearchOptions, type SearchPage, searchPage } from "./search.ts";
-import { checkSearch, type SearchCursor, startSearch } from "./search_cursor.ts";
+import { type SearchOptions, type SearchPage, search } from "./search.ts";
 import { Command, type Payload, toBase64 } from "./wire.ts";
 
 /** `rtype` of command 41. */
@@ -167,19 +166,10 @@ export class Client extends Management {
    * Finds the messages that have each word of `text` in their text or file name, ignoring case, accents and width.
    * Encrypted conversations are searched on this device. The server sees `text`, unless `conversation` is one of them.
    */
-  async search(text: string, { conversation, cursor, limit = 50 }: SearchOptions = {}): Promise<SearchPage> {
-    checkSearch(text, limit);
-    const host = {
-      server: (token?: string) =>
-        this.#searchServer({ ...(conversation && toTarget(conversation)), text, token, limit }),
-      history: (of: Conversation, before?: number) =>
-        this.historyPage(of, { before, limit: 100 }).catch((error) => {
-          // This account has left the room since the search began.
-          if (conversation || error.kind !== "rejected" || error.temporary || error.reason === "rewind") throw error;
-          return { messages: [], more: false };
-        }),
-    };
-    return searchPage(host, text, cursor ?? (await this.#startSearch(conversation)), limit);
+  search(text: string, options?: SearchOptions): Promise<SearchPage> {
+    const messages = this.e2ee?.messages;
+    const request = (fields: object) => this.request("search", fields);
+    return search(this, { request, decryptPage: messages?.decryptPage.bind(messages) }, text, options);
   }
 
   /** Sends a message to online devices only, without storing it. Returns false if this client is offline. */
@@ -452,24 +442,6 @@ export class Client extends Management {
   /** Pushes a frame to a virtual room. Returns false if this client is offline. A rejection is an `error` event. */
   pushStream(room: string, data: Uint8Array, dtype = 0): boolean {
     return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
-  }
-
-  async #startSearch(conversation?: Conversation): Promise<SearchCursor> {
-    if (conversation) return startSearch([(await this.isEncrypted(conversation)) ? { conversation } : {}]);
-    if (!this.e2ee) return startSearch([{}]);
-    const all = await this.allConversations();
-    return startSearch([{}, ...all.filter(({ encrypted, invited }) => encrypted && !invited)]);
-  }
-
-  async #searchServer(fields: object): Promise<HistoryPage & { token?: string }> {
-    const { messages: items = [], more = false, token } = await this.request("search", fields);
-    const messages = [];
-    for (const item of items) {
-      const found = toHistoryMessage(item, this.account);
-      // As in history, a plain message is refused if this device knows that it should be encrypted.
-      messages.push(...((await this.e2ee?.messages.decryptPage(found.conversation, [found])) ?? [found]));
-    }
-    return { messages: messages.filter(({ unreadable }) => !unreadable), more, token };
   }
 
   #resubscribe(): void {

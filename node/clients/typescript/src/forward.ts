@@ -1,6 +1,6 @@
 // Builds the content of a forwarded message.
 
-import { KEY_EPOCH } from "./encrypted_messages.ts";
+import { KEY_EPOCH } from "./encrypted_frames.ts";
 import { Code, TimError } from "./errors.ts";
 import type { Messaging } from "./messaging.ts";
 import type { Attachment, Content, Conversation } from "./model.ts";

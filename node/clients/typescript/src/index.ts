@@ -74,8 +74,7 @@ export type { Fetch, HttpResponse } from "./platform.ts";
 export type { PrivateContacts } from "./private_contacts.ts";
 export type { PrivateContact, PrivateInvitation, PrivateInviter, PrivateMessage } from "./private_model.ts";
 export { hostsOfKey, type KeyLogin, type KeyLoginOptions, keyWithHosts, logInWithKey } from "./recovery.ts";
-export type { SearchOptions, SearchPage } from "./search.ts";
-export type { SearchCursor } from "./search_cursor.ts";
+export type { SearchCursor, SearchOptions, SearchPage } from "./search.ts";
 export {
   beginSignOn,
   endSignOn,

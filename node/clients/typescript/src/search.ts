@@ -1,14 +1,31 @@
 // Merges the server's search results with those from encrypted conversations, whose history is scanned here.
 
-import type { HistoryMessage, HistoryPage } from "./extension.ts";
+import type { Client } from "./client.ts";
+import { type HistoryMessage, type HistoryPage, type Response, toHistoryMessage, toTarget } from "./extension.ts";
 import { fold } from "./fold.ts";
 import type { Conversation } from "./model.ts";
-import { clock } from "./platform.ts";
-import type { SearchCursor, Source } from "./search_cursor.ts";
+import { clock, toUtf8 } from "./platform.ts";
 
 /** One call ends after this many requests, or with the first response after this time. */
 const REQUESTS_MAX = 10;
 const BUDGET_MS = 500;
+const TEXT_BYTES_MAX = 256;
+
+/** An encrypted conversation, or the server if it names none. */
+interface Source {
+  conversation?: Conversation;
+  /** The server's token, or the `mid` that the next page of history ends before. */
+  position?: string | number;
+  /** No match that is still to be fetched is newer. */
+  newest: number;
+  matches: HistoryMessage[];
+  isExhausted?: boolean;
+}
+
+/** Continues a search with the same text and conversation. It holds messages, and its fields are not part of the API. */
+export interface SearchCursor {
+  readonly sources: readonly Source[];
+}
 
 export interface SearchOptions {
   /** Default: all of the account's conversations. */
@@ -29,6 +46,13 @@ interface Host {
   server(token: string | undefined): Promise<HistoryPage & { token?: string }>;
   /** Returns decrypted messages, newest first. */
   history(conversation: Conversation, before: number | undefined): Promise<HistoryPage>;
+}
+
+/** The client's calls that are not public. */
+interface Internals {
+  request(fields: object): Promise<Response>;
+  /** Absent without the option `encryption`. */
+  decryptPage?(conversation: Conversation, page: HistoryMessage[]): Promise<HistoryMessage[]>;
 }
 
 /** Further words are ignored, because each costs a pass over the text. */
@@ -53,6 +77,56 @@ export function matcher(query: string): (message: Searched) => boolean {
     const folded = foldedText(message);
     return words.every((word) => folded.includes(word));
   };
+}
+
+export function checkSearch(text: string, limit: number): void {
+  if (!text || toUtf8(text).length > TEXT_BYTES_MAX || !(limit >= 1)) {
+    throw new RangeError(`a search needs a text of 1 to ${TEXT_BYTES_MAX} bytes, and a limit of at least 1`);
+  }
+}
+
+/** Each source has the time of its newest message, if that is known. */
+export const startSearch = (sources: { conversation?: Conversation; timestamp?: number }[]): SearchCursor => ({
+  sources: sources.map(({ conversation, timestamp = Infinity }) => ({ conversation, newest: timestamp, matches: [] })),
+});
+
+export async function search(
+  client: Client,
+  internals: Internals,
+  text: string,
+  { conversation, cursor, limit = 50 }: SearchOptions = {},
+): Promise<SearchPage> {
+  checkSearch(text, limit);
+  const host: Host = {
+    async server(token) {
+      const page = await internals.request({ ...(conversation && toTarget(conversation)), text, token, limit });
+      const messages = [];
+      for (const item of page.messages ?? []) {
+        const found = toHistoryMessage(item, client.account);
+        // As in history, a plain message is refused if this device knows that it should be encrypted.
+        messages.push(...((await internals.decryptPage?.(found.conversation, [found])) ?? [found]));
+      }
+      return {
+        messages: messages.filter(({ unreadable }) => !unreadable),
+        more: page.more ?? false,
+        token: page.token,
+      };
+    },
+    history: (of, before) =>
+      client.historyPage(of, { before, limit: 100 }).catch((error) => {
+        // This account has left the room since the search began.
+        if (conversation || error.kind !== "rejected" || error.temporary || error.reason === "rewind") throw error;
+        return { messages: [], more: false };
+      }),
+  };
+  return searchPage(host, text, cursor ?? (await firstCursor(client, internals, conversation)), limit);
+}
+
+async function firstCursor(client: Client, internals: Internals, conversation?: Conversation): Promise<SearchCursor> {
+  if (conversation) return startSearch([(await client.isEncrypted(conversation)) ? { conversation } : {}]);
+  if (!internals.decryptPage) return startSearch([{}]);
+  const all = await client.allConversations();
+  return startSearch([{}, ...all.filter(({ encrypted, invited }) => encrypted && !invited)]);
 }
 
 const upperBound = ({ matches, newest }: Source) => matches[0]?.timestamp ?? newest;

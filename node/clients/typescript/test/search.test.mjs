@@ -4,8 +4,7 @@ import { test } from "node:test";
 import { memoryStorage } from "../dist/app/index.js";
 import { LocalSearch } from "../dist/app/local_search.js";
 import { chatId, Key, Store } from "../dist/app/store.js";
-import { matcher, searchPage } from "../dist/search.js";
-import { startSearch } from "../dist/search_cursor.js";
+import { matcher, searchPage, startSearch } from "../dist/search.js";
 
 /** The messages 900 to 1 take turns between the server and two encrypted rooms. Every seventh matches. */
 const ALL = Array.from({ length: 900 }, (_, index) => 900 - index).map((mid) => ({

@@ -3,5 +3,5 @@
 import type * as real from "../../typescript/src/search.ts";
 import { loaded } from "../on_demand.js";
 
-export const searchPage: typeof real.searchPage = async (...parameters) =>
-  (await loaded(import("../../typescript/src/search.ts"))).searchPage(...parameters);
+export const search: typeof real.search = async (...parameters) =>
+  (await loaded(import("../../typescript/src/search.ts"))).search(...parameters);

@@ -22,6 +22,7 @@ import { connect } from "../account/session.js";
 import { register, TimError } from "@timcluster/client";
 import { checkServer, socketUrl } from "../shared/server.js";
 import { demoAccounts, demoKeys, randomText } from "../shared/storage.js";
+import { styled } from "../shared/styles.js";
 import { ThreadView } from "../thread/thread_view.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -119,7 +120,9 @@ class Pane {
 }
 
 /** Fills the view until `signal` is aborted. @param {AbortSignal} signal */
-export function demoView(signal) {
+export async function demoView(signal) {
+  await styled;
+  if (signal.aborted) return;
   byId("view").replaceChildren(demoLayout());
   const panes = [new Pane("alice", start), new Pane("bob", start)];
   /** @type {Chat[]} */

@@ -1,6 +1,6 @@
-// Replaces the SDK's modules that the page never calls: `Messenger.search`, `Messenger.nextEvent`,
-// `Timeline.download` and `Client.startMessage`. The page imports `nameMatcher`, the records of calls, the steps of
-// a sign-on and the recovery key's functions from their own modules. A browser needs no fallbacks.
+// Replaces the SDK's modules that the page never calls: `Messenger.search`, `Messenger.nextEvent` and
+// `Timeline.download`. The page imports `nameMatcher`, the records of calls, the steps of a sign-on and the recovery
+// key's functions from their own modules. A browser needs no fallbacks.
 
 function omitted(): never {
   throw new Error("the page's bundle omits this part of the SDK");
@@ -27,13 +27,11 @@ export {
   omitted as readEvents,
   omitted as callRecord,
   omitted as formatDuration,
-  omitted as collect,
   omitted as decodeBase64,
   omitted as encodeBase64,
   omitted as encodeUtf8,
   omitted as joinUrl,
   omitted as parseUrl,
-  omitted as MessageWriter,
   omitted as nameMatcher,
   omitted as beginSignOn,
   omitted as endSignOn,

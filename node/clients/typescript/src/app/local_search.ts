@@ -4,8 +4,7 @@
 
 import type { HistoryMessage } from "../extension.ts";
 import type { Conversation } from "../model.ts";
-import { foldedText, matcher, wordsOf } from "../search.ts";
-import { checkSearch } from "../search_cursor.ts";
+import { checkSearch, foldedText, matcher, wordsOf } from "../search.ts";
 import { chatId, conversationOf, decode, Key, type Store } from "./store.ts";
 
 export interface LocalSearchOptions {
