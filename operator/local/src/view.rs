@@ -7,7 +7,6 @@ use crate::file::FileError;
 use crate::lock::{Holder, SupervisorLock};
 use crate::node_record::NodeRecord;
 use crate::objects::{ObjectError, ObjectStore};
-use crate::process::ProcessId;
 use crate::runner::known_nodes;
 use jiff::Timestamp;
 use std::time::Duration;
@@ -78,9 +77,9 @@ pub async fn observe(
     repartitions.retain(|repartition| repartition.spec.cluster_ref.name == name);
     // Nodes cannot be queried until the supervisor has issued its client certificate.
     let controls = Controls::load(&folder.tls(), &cluster.cluster_id()).ok();
-    let nodes = node_records(&folder, &cluster)?
+    let nodes = list_nodes(&folder, &cluster)?
         .into_iter()
-        .map(|(node, wanted, record)| look(controls.as_ref(), node, wanted, record, answer_max));
+        .map(|node| query(controls.as_ref(), node, answer_max));
     Ok(ClusterView {
         nodes: futures::future::join_all(nodes).await,
         supervisor: SupervisorLock::holder(&folder.lock())?,
@@ -90,40 +89,29 @@ pub async fn observe(
     })
 }
 
-async fn look(
-    controls: Option<&Controls>,
-    name: String,
-    wanted: bool,
-    record: Option<NodeRecord>,
-    answer_max: Duration,
-) -> NodeView {
-    let process = record.as_ref().and_then(|record| Some(record.living()?.process));
-    let running = process.is_some();
-    let mut reply = match (controls, &record) {
-        (Some(controls), Some(record)) if running => controls
-            .status(&name, record.peer_address(), answer_max)
-            .await
-            .ok(),
-        _ => None,
+/// Adds the status of a running node.
+async fn query(controls: Option<&Controls>, mut node: NodeView, answer_max: Duration) -> NodeView {
+    let (Some(controls), Some(record), true) = (controls, &node.record, node.running) else {
+        return node;
     };
+    let mut reply = controls
+        .status(&node.name, record.peer_address(), answer_max)
+        .await
+        .ok();
     // A node measures its own memory only on Linux.
     if let Some(reply) = reply.as_mut().filter(|reply| reply.resident_bytes == 0) {
-        reply.resident_bytes = process.and_then(ProcessId::resident_bytes).unwrap_or(0);
+        let resident = record
+            .life
+            .as_ref()
+            .and_then(|life| life.process.resident_bytes());
+        reply.resident_bytes = resident.unwrap_or(0);
     }
-    NodeView {
-        name,
-        wanted,
-        record,
-        running,
-        reply,
-    }
+    node.reply = reply;
+    node
 }
 
-/// Returns the wanted nodes and any others that are still running, by ordinal.
-fn node_records(
-    folder: &ClusterDirectory,
-    cluster: &TimCluster,
-) -> Result<Vec<(String, bool, Option<NodeRecord>)>, FileError> {
+/// Returns the wanted nodes and any others that are still running, by ordinal and without their status.
+fn list_nodes(folder: &ClusterDirectory, cluster: &TimCluster) -> Result<Vec<NodeView>, FileError> {
     let name = cluster.metadata.name.clone().unwrap_or_default();
     let replicas = u32::try_from(cluster.spec.replicas).unwrap_or(0);
     let mut ordinals: Vec<u32> = known_nodes(folder)?
@@ -137,9 +125,17 @@ fn node_records(
     for ordinal in ordinals {
         let node = names::node(&name, ordinal);
         let record = NodeRecord::load(&folder.node(&node))?;
+        let wanted = ordinal < replicas;
+        // Sampled only once, or a node that exits meanwhile would be listed as neither wanted nor running.
         let running = record.as_ref().is_some_and(|record| record.living().is_some());
-        if ordinal < replicas || running {
-            nodes.push((node, ordinal < replicas, record));
+        if wanted || running {
+            nodes.push(NodeView {
+                name: node,
+                wanted,
+                record,
+                running,
+                reply: None,
+            });
         }
     }
     Ok(nodes)
