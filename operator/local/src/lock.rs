@@ -6,6 +6,11 @@ use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{Read, Seek, Write};
 use std::path::Path;
+use std::time::Duration;
+
+/// How often a supervisor waits for commands that only read the lock, and the pause each time.
+const READER_WAITS_MAX: u32 = 1_000;
+const READER_PAUSE: Duration = Duration::from_millis(10);
 
 /// The content of the lock file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,7 +43,7 @@ pub struct SupervisorLock {
 }
 
 impl SupervisorLock {
-    /// Takes the lock without waiting.
+    /// Takes the lock, without waiting for another supervisor.
     ///
     /// # Errors
     /// See [`LockError`].
@@ -53,7 +58,7 @@ impl SupervisorLock {
             .truncate(false)
             .open(path)
             .map_err(FileError::at(path))?;
-        match file.try_lock() {
+        match lock_exclusively(&file) {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
                 return Err(LockError::Held {
@@ -97,6 +102,21 @@ impl Drop for SupervisorLock {
     }
 }
 
+/// Locks the file once no [`SupervisorLock::holder`] is reading it.
+fn lock_exclusively(file: &File) -> Result<(), TryLockError> {
+    for _ in 0..READER_WAITS_MAX {
+        match file.try_lock() {
+            Err(TryLockError::WouldBlock) => {}
+            outcome => return outcome,
+        }
+        // Only a supervisor's lock excludes a shared one.
+        file.try_lock_shared()?;
+        file.unlock().map_err(TryLockError::Error)?;
+        std::thread::sleep(READER_PAUSE);
+    }
+    file.try_lock()
+}
+
 fn read_holder(file: &mut File) -> Option<Holder> {
     let mut text = String::new();
     file.rewind().ok()?;
@@ -125,5 +145,21 @@ mod tests {
         drop(lock);
         assert!(SupervisorLock::holder(&path).unwrap().is_none());
         SupervisorLock::take(&path, &holder).unwrap();
+    }
+
+    #[test]
+    fn reader_of_the_lock_is_not_taken_for_a_supervisor() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("lock");
+        let reader = File::create(&path).unwrap();
+        reader.lock_shared().unwrap();
+        let holder = Holder {
+            process: ProcessId::own().unwrap(),
+            detached: false,
+        };
+        let taking = std::thread::spawn(move || SupervisorLock::take(&path, &holder));
+        std::thread::sleep(READER_PAUSE * 5);
+        reader.unlock().unwrap();
+        taking.join().unwrap().unwrap();
     }
 }
