@@ -165,6 +165,7 @@ mod tests {
     use super::*;
     use crate::node_record::ProcessInstance;
     use crate::process::ProcessId;
+    use crate::process::tests::exclude_other_starts;
     use serde_json::{Value, json};
     use std::net::TcpListener;
 
@@ -188,6 +189,7 @@ mod tests {
 
     #[test]
     fn data_centres_agree_on_their_addresses_whichever_starts_first() {
+        let _alone = exclude_other_starts();
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path());
         let [west, east] = ["west", "east"].map(|name| reserve(&directory, &plain(name), None).unwrap());
@@ -209,6 +211,7 @@ mod tests {
 
     #[test]
     fn peers_follow_a_cluster_whose_port_was_taken_but_not_one_that_runs() {
+        let _alone = exclude_other_starts();
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path());
         let border = |name| reserve(&directory, &plain(name), None).unwrap().own.unwrap();
@@ -234,6 +237,7 @@ mod tests {
 
     #[test]
     fn declared_port_replaces_the_one_that_a_peer_reserved() {
+        let _alone = exclude_other_starts();
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path());
         reserve(&directory, &plain("east"), None).unwrap();
@@ -247,6 +251,7 @@ mod tests {
 
     #[test]
     fn explicit_addresses_and_ports_are_kept() {
+        let _alone = exclude_other_starts();
         let folder = tempfile::tempdir().unwrap();
         let directory = LocalDirectory::of(folder.path());
         let sockets = [(); 3].map(|()| TcpListener::bind(port::loopback(0)).unwrap());

@@ -1,4 +1,5 @@
 use super::*;
+use parking_lot::{ReentrantMutex, ReentrantMutexGuard};
 use std::os::unix::process::ExitStatusExt;
 use std::time::Instant;
 
@@ -11,11 +12,19 @@ pub(crate) fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
+/// Keeps other tests from starting a process, which shares all descriptors until its `exec`. It would keep a
+/// probed port bound, and a script that was just written from being executed.
+pub(crate) fn exclude_other_starts() -> ReentrantMutexGuard<'static, ()> {
+    static STARTS: ReentrantMutex<()> = ReentrantMutex::new(());
+    STARTS.lock()
+}
+
 /// A child process that is killed and reaped on drop.
 pub(crate) struct Sleeper(pub(crate) Child);
 
 impl Sleeper {
     pub(crate) fn start() -> Self {
+        let _alone = exclude_other_starts();
         let log = Path::new("/dev/null");
         Self(start_detached(Path::new("/bin/sleep"), &["600".into()], log).unwrap())
     }

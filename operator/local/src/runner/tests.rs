@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::directory::LocalDirectory;
+use crate::process::tests::exclude_other_starts;
 use crate::trust::TrustFiles;
+use parking_lot::ReentrantMutexGuard;
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -11,12 +13,14 @@ struct Bench {
     runner: Runner,
     cluster: TimCluster,
     folder: tempfile::TempDir,
+    _alone: ReentrantMutexGuard<'static, ()>,
 }
 
 const GRACE: Duration = Duration::from_secs(5);
 
 impl Bench {
     fn new(script: &str) -> Self {
+        let alone = exclude_other_starts();
         let folder = tempfile::tempdir().unwrap();
         let program = folder.path().join("stand-in");
         std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).unwrap();
@@ -33,6 +37,7 @@ impl Bench {
             runner,
             cluster,
             folder,
+            _alone: alone,
         }
     }
 
