@@ -285,8 +285,11 @@ impl Server {
 
     /// Kills the server with SIGKILL and waits for its exit. The data is kept.
     pub fn crash(&mut self) -> Result<()> {
+        let children = children_of(self.pid()?)?;
         self.signal("KILL")?;
-        self.end()
+        self.end()?;
+        // PostgreSQL's other processes end by themselves. It refuses to start while one holds shared memory.
+        children.into_iter().try_for_each(crate::signal::await_inactive)
     }
 
     /// Sends a signal to the server. `STOP` freezes it, including its open connections, until `CONT`.
@@ -296,8 +299,7 @@ impl Server {
         ensure!(send(server)?, "send {signal}: the server has ended");
         if matches!(signal, "STOP" | "CONT") {
             // PostgreSQL has a process per connection. One may have ended meanwhile.
-            let children = parents()?.into_iter().filter(|(_, parent)| *parent == server);
-            for (child, _) in children {
+            for child in children_of(server)? {
                 send(child)?;
             }
         }
@@ -368,13 +370,12 @@ impl Drop for Server {
     }
 }
 
-/// Returns every process ID with its parent's.
-fn parents() -> Result<Vec<(u32, u32)>> {
+fn children_of(parent: u32) -> Result<Vec<u32>> {
     let processes = fs::read_dir("/proc")?
         .flatten()
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        .filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     Ok(processes
-        .filter_map(|process| Some((process, parent_of(process)?)))
+        .filter(|process| parent_of(*process) == Some(parent))
         .collect())
 }
 

@@ -21,12 +21,20 @@ pub fn send_signal(process: u32, signal: &str) -> Result<bool> {
         .args(["-c", r#"kill -s "$0" "$1""#, signal, &process.to_string()])
         .stderr(Stdio::null())
         .status()?;
+    if signal == "STOP" && status.success() {
+        await_inactive(process)?;
+    }
+    Ok(status.success())
+}
+
+/// Waits until every thread of a process has stopped or ended.
+pub(crate) fn await_inactive(process: u32) -> Result<()> {
     let mut progress = Progress::start();
-    while signal == "STOP" && status.success() && has_active_thread(process) {
+    while has_active_thread(process) {
         progress.observe(())?;
         std::thread::sleep(Duration::from_millis(1));
     }
-    Ok(status.success())
+    Ok(())
 }
 
 fn has_active_thread(process: u32) -> bool {
