@@ -11,13 +11,13 @@ pub(crate) mod probe;
 pub(crate) mod schema;
 pub(crate) mod wait;
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Output, Stdio};
-use std::sync::{Arc, Mutex, OnceLock};
-use std::thread::JoinHandle;
+use std::sync::OnceLock;
 use std::time::Duration;
+use tempfile::NamedTempFile;
 use tim_local::process::ProcessId;
 use wait::Wait;
 
@@ -158,7 +158,7 @@ impl Place {
 
     /// Runs `tim` to completion.
     pub(crate) fn run(&self, arguments: &[&str]) -> Output {
-        let files = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+        let files = [(); 2].map(|()| NamedTempFile::new().unwrap());
         let [stdout, stderr] = files.each_ref().map(|file| file.reopen().unwrap());
         let mut child = self.tim(arguments).stdout(stdout).stderr(stderr).spawn().unwrap();
         let read = || files.each_ref().map(|file| std::fs::read(file).unwrap());
@@ -191,9 +191,36 @@ impl Place {
 
     /// Returns the status document.
     pub(crate) fn status(&self) -> serde_json::Value {
-        let output = self.run(&["status", "--output", "json"]);
+        self.status_with(&[])
+    }
+
+    /// Returns the status document of one of several clusters.
+    pub(crate) fn status_of(&self, cluster: &str) -> serde_json::Value {
+        self.status_with(&["--cluster", cluster])
+    }
+
+    fn status_with(&self, options: &[&str]) -> serde_json::Value {
+        let output = self.run(&[&["status", "--output", "json"][..], options].concat());
         serde_json::from_slice(&output.stdout)
             .unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&output.stderr)))
+    }
+
+    /// Waits until a command that only reads exits with `code` and prints a matching result. A single read
+    /// can show a node that has stalled for a moment, or the supervisor's previous conditions.
+    pub(crate) fn await_screen(&self, arguments: &[&str], code: i32, wanted: impl Fn(&str) -> bool) {
+        let mut wait = Wait::new();
+        loop {
+            let output = self.run(arguments);
+            let screen = String::from_utf8_lossy(&output.stdout);
+            if output.status.code() == Some(code) && wanted(&screen) {
+                return;
+            }
+            assert!(
+                wait.is_progressing(|| screen.to_string()),
+                "tim {arguments:?} never exits with {code} and the expected result: {output:?}\n{}",
+                self.logs()
+            );
+        }
     }
 
     /// Waits for a matching status, and returns it.
@@ -356,40 +383,52 @@ fn poll(mut wait: Wait, what: &str, mut wanted: impl FnMut() -> bool) {
 }
 
 /// A running `tim` process.
+///
+/// It prints to files, so that a test reads everything that was printed so far. With pipes, the reader of one
+/// stream could lag behind the other stream and behind other processes.
 pub(crate) struct Running {
     pub(crate) child: Child,
     pub(crate) input: Option<ChildStdin>,
-    output: Arc<Mutex<String>>,
-    errors: Arc<Mutex<String>>,
-    readers: [JoinHandle<()>; 2],
+    output: NamedTempFile,
+    errors: NamedTempFile,
+    has_ended: bool,
 }
 
 impl Running {
     pub(crate) fn start(mut command: Command) -> Self {
+        let output = NamedTempFile::new().unwrap();
+        let errors = NamedTempFile::new().unwrap();
         let mut child = command
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
+            .stdout(output.reopen().unwrap())
+            .stderr(errors.reopen().unwrap())
             .spawn()
             .unwrap();
-        let (output, of_output) = collect(child.stdout.take().unwrap());
-        let (errors, of_errors) = collect(child.stderr.take().unwrap());
         let input = child.stdin.take();
         Self {
             child,
             input,
             output,
             errors,
-            readers: [of_output, of_errors],
+            has_ended: false,
         }
     }
 
     pub(crate) fn output(&self) -> String {
-        self.output.lock().unwrap().clone()
+        self.read(&self.output)
     }
 
     pub(crate) fn errors(&self) -> String {
-        self.errors.lock().unwrap().clone()
+        self.read(&self.errors)
+    }
+
+    /// Leaves out a last line that may still be incomplete.
+    fn read(&self, file: &NamedTempFile) -> String {
+        let mut text = String::from_utf8_lossy(&std::fs::read(file).unwrap()).into_owned();
+        if !self.has_ended {
+            text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
+        }
+        text
     }
 
     /// Waits for a text in the output, and returns the whole output.
@@ -426,9 +465,7 @@ impl Running {
         let mut wait = Wait::new();
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
-                await_that("the end of its output", || {
-                    self.readers.iter().all(JoinHandle::is_finished)
-                });
+                self.has_ended = true;
                 return status;
             }
             assert!(
@@ -446,18 +483,4 @@ impl Drop for Running {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-fn collect(stream: impl Read + Send + 'static) -> (Arc<Mutex<String>>, JoinHandle<()>) {
-    let collected = Arc::new(Mutex::new(String::new()));
-    let target = Arc::clone(&collected);
-    let reader = std::thread::spawn(move || {
-        let mut reader = BufReader::new(stream);
-        let mut line = Vec::new();
-        while reader.read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
-            target.lock().unwrap().push_str(&String::from_utf8_lossy(&line));
-            line.clear();
-        }
-    });
-    (collected, reader)
 }
