@@ -12,6 +12,7 @@ use tim_e2e::kubernetes::Sandbox;
 use tim_e2e::kubernetes::progress::while_progressing;
 use tim_e2e::kubernetes::tim_cluster::Cluster;
 use tim_e2e::kubernetes::wait::until_there;
+use tim_test_support::Progress;
 
 /// Messages that each user sends and receives before and after a disturbance.
 const SOME: usize = 10;
@@ -115,13 +116,17 @@ async fn administer(sandbox: &Sandbox, cluster: &Cluster) -> anyhow::Result<()> 
     let invalid = serde_json::json!({"config": {"inline": {"sessions": {"per_account_max": -1}}}});
     cluster.patch(invalid).await?;
     cluster.until_condition("Reconciled", "False", "TIM-C102").await?;
-    let output = sandbox.tim(&["status", "--output=json"]).await?;
-    let status: serde_json::Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
-    anyhow::ensure!(
-        status["verdict"] == "DEGRADED" && status["code"] == "TIM-C102",
-        "{status:#}"
-    );
-    Ok(())
+    // A node that stalls for a moment changes the verdict.
+    let mut progress = Progress::start();
+    loop {
+        let output = sandbox.tim(&["status", "--output=json"]).await?;
+        let status: serde_json::Value = serde_json::from_str(&output.stdout).context(output.stderr)?;
+        if status["verdict"] == "DEGRADED" && status["code"] == "TIM-C102" {
+            return Ok(());
+        }
+        progress.observe(()).with_context(|| format!("{status:#}"))?;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
 }
 
 /// Waits until every node has within 25% of its share, without requesting a run.

@@ -69,7 +69,7 @@ impl Node {
             node.directory.path().join("chat.yaml"),
             serde_yaml::to_string(&manifest)?,
         )?;
-        node.tim(&["up", "chat.yaml", "--detach"])?;
+        node.tim(&["up", "chat.yaml", "--detach", "--timeout=10m"])?;
         Ok(node)
     }
 
@@ -333,7 +333,12 @@ async fn every_query_finds_its_metrics_and_labels() -> Result<()> {
         serde_json::from_slice(&node.tim(&["status", "chat", "--wait-for=healthy", "--output=json"])?)?;
     let admin = text(&status["nodes"][0]["adminUrl"]).trim_start_matches("http://");
     // A data centre cannot federate, so this node is scraped as a second one of the same cluster.
-    let federated: Value = serde_json::from_slice(&node.tim(&["status", "federated", "--output=json"])?)?;
+    let federated: Value = serde_json::from_slice(&node.tim(&[
+        "status",
+        "federated",
+        "--wait-for=healthy",
+        "--output=json",
+    ])?)?;
     let federated = text(&federated["nodes"][0]["adminUrl"]).trim_start_matches("http://");
     let prometheus = Prometheus::start(scrape_configs([admin, federated], &mocks).await).await?;
 

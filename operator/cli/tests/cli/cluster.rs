@@ -367,11 +367,12 @@ fn a_dsn_with_an_unknown_scheme_is_refused_with_the_known_ones() {
     let place = place();
     place.set_dsn("d1", "postgre://127.0.0.1/d1");
     let mut up = place.start(&["up", "chat.yaml"]);
-    let told = up.await_output("TIM-S101");
-    assert!(
-        told.contains("databases[1] \"d1\"") && told.contains("Known: sqlite, postgres, mysql"),
-        "{told}"
-    );
+    // The message is wrapped, and its lines are printed one by one.
+    up.await_output("TIM-S101");
+    await_that("the database and the known schemes", || {
+        let told = up.output().split_whitespace().collect::<Vec<_>>().join(" ");
+        told.contains("databases[1] \"d1\"") && told.contains("Known: sqlite, postgres, mysql")
+    });
     let status = place.await_status("the same code", |status| status["code"] == "TIM-S101");
     assert_eq!(status["verdict"], "UNAVAILABLE");
     let condition = status["conditions"].as_array().unwrap().iter().any(|condition| {

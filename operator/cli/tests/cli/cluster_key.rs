@@ -69,15 +69,20 @@ fn local_cluster_rotates_its_key_and_follows_its_directory() {
     let port = tim_test_support::free_port().unwrap();
     run(&place, &format!("up chat.yaml --detach --port {port}"), 0);
     place.await_healthy(2);
+    // Node 1 runs the directory for a moment if it is the first to serve, or if node 0 stalls.
+    let record = std::fs::read(place.folder.path().join(".tim/chat/nodes/chat-0/process.json")).unwrap();
+    let record: serde_json::Value = serde_json::from_slice(&record).unwrap();
+    let on_node_0 = format!("/tcp/{}/", record["ports"]["directory"]);
     let before = place.await_status("directory on node 0", |status| {
-        status["federation"]["bootstrapAddress"].is_string()
+        let address = status["federation"]["bootstrapAddress"].as_str();
+        address.is_some_and(|address| address.contains(&on_node_0))
     });
 
     let said = run(&place, "rotate federation-key --root-key-file root.key --yes", 0);
     let key = said.split_once("signing key ").unwrap().1.lines().next().unwrap();
     for node in ["chat-0", "chat-1"] {
         await_that("the node uses the key", || {
-            run(&place, &format!("logs {node}"), 0).contains(key)
+            run(&place, &format!("logs {node} --lines 100000"), 0).contains(key)
         });
     }
     let after = place.await_healthy(2);
@@ -90,7 +95,7 @@ fn local_cluster_rotates_its_key_and_follows_its_directory() {
         pid
     };
     let mut frozen = freeze();
-    let first = &after["federation"]["bootstrapAddress"];
+    let first = &before["federation"]["bootstrapAddress"];
     await_moment("directory on node 1", || {
         let status = place.status();
         let address = &status["federation"]["bootstrapAddress"];

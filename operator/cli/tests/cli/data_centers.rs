@@ -17,19 +17,10 @@ fn output(place: &Place, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-fn status(place: &Place, cluster: &str) -> Value {
-    serde_json::from_slice(
-        &place
-            .run(&["status", "--cluster", cluster, "--output=json"])
-            .stdout,
-    )
-    .unwrap()
-}
-
 /// Waits until west's report of east matches `wanted`, and north is in sync.
 fn await_east(place: &Place, wanted: impl Fn(&Value) -> bool) {
     await_that("the expected state of east", || {
-        let peers = status(place, "west")["dataCenters"].take();
+        let peers = place.status_of("west")["dataCenters"].take();
         peers[0]["name"] == "east" && wanted(&peers[0]) && peers[1]["state"] == "InSync"
     });
 }
@@ -43,7 +34,7 @@ fn data_centres_chat_and_a_stopped_one_catches_up() {
     let mut up = place.start(&["up", EXAMPLE, "--port", &port]);
     up.await_output("Ctrl-C stops east, west, north");
     let url = format!("ws://127.0.0.1:{port}/tim");
-    assert_eq!(status(&place, "east")["nodes"][0]["clientUrl"], url);
+    assert_eq!(place.status_of("east")["nodes"][0]["clientUrl"], url);
     assert_eq!(place.exit_code(&["up", EXAMPLE]), 5, "nothing is stopped");
 
     let mut alice = place.start(&["chat", "--cluster", "east", "--as", "alice", "bob"]);
@@ -69,7 +60,7 @@ fn data_centres_chat_and_a_stopped_one_catches_up() {
     bob.type_line("hello from west");
     alice.await_output("bob: hello from west");
 
-    let pid = |cluster| status(&place, cluster)["nodes"][0]["pid"].as_u64();
+    let pid = |cluster| place.status_of(cluster)["nodes"][0]["pid"].as_u64();
     let west = pid("west").unwrap();
     output(&place, &["down", "east"]);
     bob.type_line("east is down");
@@ -77,11 +68,9 @@ fn data_centres_chat_and_a_stopped_one_catches_up() {
     await_east(&place, |east| {
         east["state"] == "Unreachable" && east["owed"].as_u64() > Some(0)
     });
-    let screen = output(&place, &["status", "--cluster", "west"]);
-    assert!(
-        screen.contains("DATA CENTRE  STATE") && screen.contains("east         Unreachable"),
-        "{screen}"
-    );
+    place.await_screen(&["status", "--cluster", "west"], 0, |screen| {
+        screen.contains("DATA CENTRE  STATE") && screen.contains("east         Unreachable")
+    });
 
     // The first command still runs in the foreground. This one finds the manifest by itself.
     output(&place, &["up", "--detach"]);

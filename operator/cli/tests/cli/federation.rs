@@ -17,6 +17,28 @@ fn run(place: &Place, arguments: &str, code: i32) -> String {
     String::from_utf8(if code == 0 { output.stdout } else { output.stderr }).unwrap()
 }
 
+/// Starts the example's clusters, and waits until they are connected. `tim up` waits for that only briefly.
+fn start(place: &Place, manifest: &str) {
+    let port = tim_test_support::free_port().unwrap();
+    run(place, &format!("up {manifest} --detach --port {port}"), 0);
+    for cluster in ["beta", "gamma"] {
+        await_that("a directory peer", || {
+            place.status_of(cluster)["federation"]["peers"].as_u64() > Some(0)
+        });
+    }
+    for cluster in ["alpha", "beta"] {
+        await_that("an active partner", || {
+            place.status_of(cluster)["federation"]["partners"][0]["state"] == "active"
+        });
+    }
+}
+
+/// Waits until a user of `cluster` finds a new address. A command waits for its publication only briefly.
+fn await_published(place: &Place, address: &str, cluster: &str, user: &str) {
+    let find = ["network", "find", address, "--cluster", cluster, "--as", user];
+    place.await_screen(&find, 0, |found| found.contains("hosted by"));
+}
+
 fn chat(place: &Place, arguments: &str) -> Running {
     place.start(&format!("chat {arguments}").split(' ').collect::<Vec<_>>())
 }
@@ -68,6 +90,8 @@ fn join(place: &Place) -> (String, String) {
         alice.starts_with("timc1") && bob.starts_with("tim1"),
         "{alice} {bob}"
     );
+    await_published(place, &alice, "beta", "bob");
+    await_published(place, &bob, "alpha", "alice");
     for form in [&bob, &shown] {
         let found = run(place, &format!("network find {form}"), 0);
         assert_eq!(found, format!("Address {shown}, hosted by beta.\n"));
@@ -119,8 +143,7 @@ fn first_contact(place: &Place, bob: &mut Running, address: &str) -> String {
 fn address_keeps_contacts_and_history_through_failover_and_moves() {
     ensure_node_program();
     let place = Place::empty();
-    let port = tim_test_support::free_port().unwrap();
-    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    start(&place, EXAMPLE);
     let (alice_address, bob_address) = join(&place);
     let mut bob = chat(&place, &format!("--cluster beta --as bob {alice_address}"));
     bob.type_line("/name Alice");
@@ -191,20 +214,23 @@ fn recover(place: &Place, bob: &mut Running, room: &str) {
 fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
     ensure_node_program();
     let place = Place::empty();
-    let port = tim_test_support::free_port().unwrap();
-    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    start(&place, EXAMPLE);
     let [alice_address, bob_address] = ["alpha --as alice", "beta --as bob"].map(|login| {
         let joined = run(&place, &format!("network join --cluster {login}"), 0);
         assert!(joined.contains("/tim (standby)"), "{joined}");
         word_after(&joined, "Address ")
     });
+    await_published(&place, &alice_address, "beta", "bob");
+    await_published(&place, &bob_address, "alpha", "alice");
     let mut bob = chat(&place, &format!("--cluster beta --as bob {alice_address}"));
     let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
     alice.type_line("/name Bob");
     alice.type_line("before the outage");
     bob.await_output(": before the outage");
     await_standby(&place);
-    assert!(run(&place, "status --cluster alpha", 0).contains(" active, addresses "));
+    place.await_screen(&["status", "--cluster", "alpha"], 0, |screen| {
+        screen.contains(" active, addresses ")
+    });
 
     run(&place, "down alpha", 0);
     bob.type_line("alpha is down");
@@ -264,8 +290,7 @@ fn chat_continues_at_the_partner_and_a_lost_host_is_replaced() {
 fn full_failover_neither_reveals_nor_lifts_a_block() {
     ensure_node_program();
     let place = Place::empty();
-    let port = tim_test_support::free_port().unwrap();
-    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    start(&place, EXAMPLE);
     let [alice_address, bob_address] = ["alpha --as alice", "alpha --as bob"].map(|login| {
         word_after(
             &run(&place, &format!("network join --cluster {login}"), 0),
@@ -295,18 +320,19 @@ fn full_failover_neither_reveals_nor_lifts_a_block() {
 fn saved_key_alone_restores_the_chats_at_a_public_partner() {
     ensure_node_program();
     let place = Place::empty();
-    let port = tim_test_support::free_port().unwrap();
     let beta = "  name: beta\nspec:\n";
     let public = format!("{beta}  config:\n    inline:\n      security: {{profile: public}}\n");
     let manifest = std::fs::read_to_string(EXAMPLE).unwrap().replace(beta, &public);
     std::fs::write(place.folder.path().join("public.yaml"), manifest).unwrap();
-    run(&place, &format!("up public.yaml --detach --port {port}"), 0);
+    start(&place, "public.yaml");
     let [alice_address, bob_address] = ["alpha --as alice", "gamma --as bob"].map(|login| {
         word_after(
             &run(&place, &format!("network join --cluster {login}"), 0),
             "Address ",
         )
     });
+    await_published(&place, &alice_address, "gamma", "bob");
+    await_published(&place, &bob_address, "alpha", "alice");
     let bob = chat(&place, &format!("--cluster gamma --as bob {alice_address}"));
     let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
     alice.type_line("/name Bob");
@@ -357,14 +383,15 @@ fn saved_key_alone_restores_the_chats_at_a_public_partner() {
 fn first_message_is_kept_until_the_request_is_accepted_in_a_chat_without_a_peer() {
     ensure_node_program();
     let place = Place::empty();
-    let port = tim_test_support::free_port().unwrap();
-    run(&place, &format!("up {EXAMPLE} --detach --port {port}"), 0);
+    start(&place, EXAMPLE);
     let [alice_address, bob_address] = ["alpha --as alice", "beta --as bob"].map(|login| {
         word_after(
             &run(&place, &format!("network join --cluster {login}"), 0),
             "Address ",
         )
     });
+    await_published(&place, &alice_address, "beta", "bob");
+    await_published(&place, &bob_address, "alpha", "alice");
     let mut alice = chat(&place, &format!("--cluster alpha --as alice {bob_address}"));
     alice.type_line("before we are friends");
     await_note(&alice, "kept on this machine");

@@ -6,6 +6,7 @@ use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{RawQuery, State};
 use axum::routing::get;
 use axum::{Json, Router};
+use futures::StreamExt as _;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -198,5 +199,8 @@ async fn no_subcommand_needs_a_url_or_a_forwarded_port() {
             .try_get_matches_from(format!("tim {line}").split(' '))
             .expect(line);
     }
-    futures::future::join_all(COMMANDS.iter().map(|(line, expected)| check(line, expected))).await;
+    // All at once would starve each other, and a command waits only seconds for a response.
+    futures::stream::iter(COMMANDS)
+        .for_each_concurrent(4, |(line, expected)| check(line, expected))
+        .await;
 }

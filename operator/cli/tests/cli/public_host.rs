@@ -272,6 +272,14 @@ fn run_two_hosts() {
             .replace("CODE", code.trim());
         machine.run(&format!("{} --output name", join.trim_end()))
     });
+    // A chat waits only briefly for the publication of an address.
+    for ((name, host, machine), address) in users.into_iter().zip([&bob_address, &alice_address]) {
+        let find = format!(
+            "tim network find --as {name} --url wss://{}:443/tim {address}",
+            host.domain
+        );
+        await_that("the address is published", || machine.try_run(&find).is_ok());
+    }
     let mut alice = b.start(&format!(
         "exec tim chat --as alice --url wss://a.example:443/tim {bob_address}"
     ));

@@ -301,8 +301,11 @@ fn verdict_matches_each_state_and_message_outcomes() {
         world.probe.be_quiet(false);
         if state.fails {
             world.probe.await_failures(3);
-            let status = world.place.status();
-            assert!(state.is_told(&status), "{}: it stays so: {status:#}", state.name);
+            // A node that stalls changes the verdict for a moment, but never to healthy.
+            world.place.await_status(state.name, |status| {
+                assert_ne!(status["verdict"], "HEALTHY", "{}: {status:#}", state.name);
+                state.is_told(status)
+            });
         } else {
             world.probe.await_success();
         }

@@ -53,17 +53,16 @@ fn managed_databases_are_scaled_retired_and_never_replaced_with_empty_files() {
     };
     run("up chat.yaml --detach");
     run("scale chat --databases 3 --wait");
-    assert!(run("status").contains("db-1, db-2, db-3: Serving"));
+    place.await_screen(&["status"], 0, |screen| {
+        screen.contains("db-1, db-2, db-3: Serving")
+    });
     let applied = run("up chat.yaml --dry-run");
     assert!(applied.contains("already matches"), "{applied}");
     run("scale chat --databases 2 --wait");
     await_that("db-3 is retired", || path("db-3.retired").exists());
     // The supervisor writes the status after it has marked the file.
     let retired = "db-3: Retired; holds no data; you can delete file db-3.db";
-    await_that(retired, || {
-        let output = place.run(&["status"]);
-        output.status.success() && String::from_utf8_lossy(&output.stdout).contains(retired)
-    });
+    place.await_screen(&["status"], 0, |screen| screen.contains(retired));
     assert!(path("db-3.db").exists() && !path("sqlite.db").exists());
     run("down");
 

@@ -108,8 +108,10 @@ fn frozen_node_is_shown_as_silent_and_replaced() {
     kill("-STOP", supervisor);
     kill("-STOP", pid);
     // For its first seconds, an unresponsive node counts as starting.
-    let seen = place.await_status("told as silent", |status| {
-        status["nodes"][2]["state"] == "silent" && status["verdict"] == "DEGRADED"
+    place.await_status("told as silent", |status| {
+        status["nodes"][2]["state"] == "silent"
+            && status["verdict"] == "DEGRADED"
+            && status["code"] == "TIM-N104"
     });
     // A command that waited for the node would never return.
     let output = place.run(&["status"]);
@@ -117,7 +119,6 @@ fn frozen_node_is_shown_as_silent_and_replaced() {
     assert_eq!(output.status.code(), Some(3), "{screen}");
     let row = screen.lines().find(|line| line.starts_with("chat-2"));
     assert!(row.is_some_and(|row| row.contains("silent")), "{screen}");
-    assert_eq!(seen["code"], Value::from("TIM-N104"));
     kill("-CONT", supervisor);
     let healed = place.await_status("healed", |status| status["verdict"] == "HEALTHY");
     assert_ne!(healed["nodes"][2]["pid"].as_u64().unwrap(), pid);

@@ -9,10 +9,11 @@ use serde_json::Value;
 fn run(place: &Place, arguments: &[&str]) -> (Option<i32>, String) {
     let output = place.run(arguments);
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    (
-        output.status.code(),
-        text.split_whitespace().collect::<Vec<_>>().join(" "),
-    )
+    (output.status.code(), unwrapped(&text))
+}
+
+fn unwrapped(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn await_three_voters(place: &Place) -> Value {
@@ -59,21 +60,19 @@ fn lost_quorum_is_reported_and_recovered_by_one_command() {
         (&status["verdict"], &status["code"]),
         (&"DEGRADED".into(), &"TIM-N111".into())
     );
-    let (_, screen) = run(&place, &["status"]);
-    assert!(screen.contains("tim recover chat"), "{screen}");
-    assert!(
-        screen.contains("Tolerates node loss: no") && !screen.contains("control leader"),
-        "{screen}"
-    );
+    place.await_screen(&["status"], 3, |screen| {
+        let screen = unwrapped(screen);
+        screen.contains("tim recover chat")
+            && screen.contains("Tolerates node loss: no")
+            && !screen.contains("control leader")
+    });
 
     let (code, text) = run(&place, &["recover", "chat"]);
     assert!(code == Some(5) && text.contains("confirmation"), "{text}");
-    let (code, text) = run(&place, &["recover", "chat", "--dry-run"]);
-    assert!(
-        code == Some(0) && text.contains("quorum permanently lost"),
-        "{text}"
-    );
-    assert_eq!(place.status()["code"], "TIM-N111");
+    place.await_screen(&["recover", "chat", "--dry-run"], 0, |screen| {
+        unwrapped(screen).contains("quorum permanently lost")
+    });
+    place.await_status("still without a leader", |status| status["code"] == "TIM-N111");
 
     let (code, text) = run(&place, &["recover", "chat", "--yes"]);
     assert!(

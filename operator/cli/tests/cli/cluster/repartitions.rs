@@ -3,6 +3,7 @@
 use super::place;
 use crate::common::{Place, WAIT_TIMEOUT, await_that, is_alive, kill, schema, supervisor};
 use serde_json::Value;
+use std::cell::OnceCell;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Options, Server, register};
 
@@ -370,15 +371,14 @@ fn scaling_the_databases_spreads_the_data_and_empties_removed_ones() {
 
 /// Waits until `tim layout` reports this state and message, and returns its `balance`.
 fn await_balance(place: &Place, state: &str, text: &str) -> Value {
-    let read = || {
-        let (stdout, _) = streams(place, "layout chat --output json", 0);
-        serde_json::from_str::<Value>(&stdout).unwrap()["balance"].take()
-    };
+    let awaited = OnceCell::<Value>::new();
     await_that(&format!("{state}: {text}"), || {
-        let balance = read();
-        balance["state"] == state && balance["message"].as_str().unwrap().contains(text)
+        let (stdout, _) = streams(place, "layout chat --output json", 0);
+        let balance = serde_json::from_str::<Value>(&stdout).unwrap()["balance"].take();
+        let is_awaited = balance["state"] == state && balance["message"].as_str().unwrap().contains(text);
+        is_awaited && awaited.set(balance).is_ok()
     });
-    read()
+    awaited.into_inner().unwrap()
 }
 
 #[test]
@@ -437,7 +437,9 @@ fn unused_database_is_shown_and_queued_divides_all_end() {
     place.await_status("an unused database", |status| {
         status["conditions"].to_string().contains("TIM-R137")
     });
-    expect(&place, "status chat", 0, &["HEALTHY", "no slots are in d1"]);
+    place.await_screen(&["status", "chat"], 0, |screen| {
+        screen.contains("HEALTHY") && screen.contains("no slots are in d1")
+    });
 
     // The split keeps the queue from moving, so that every divide names the range at slot 0.
     streams(&place, "split chat --at 524288 --to d1 --cutover manual --yes", 0);
