@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tim_core::change::{Change, Scope};
 use tim_core::conversation::{Room, Standing};
-use tim_core::id::{AccountId, ConversationId, RoomId};
+use tim_core::id::{AccountId, ConversationId, RoomId, SessionId};
 use tim_node_runtime::Runtime;
 use tim_node_runtime::coalescing::CoalescingQueue;
 use tim_node_runtime::expiring::ExpiringCache;
@@ -93,6 +93,15 @@ impl Events {
             () = send_pins(&self.runtime) => {}
             () = reads::send_events(self) => {}
         }
+    }
+
+    /// Sends a `keys` event to the account's other sessions.
+    #[crate::boxed]
+    pub(crate) async fn notify_keys_change(&self, account: &AccountId, writer: Option<SessionId>) {
+        let sessions = self.runtime.look_up(account).await;
+        let event = outgoing(&event_of(event::KEYS, None));
+        self.runtime
+            .relay_outgoing(&sessions.into_iter().collect(), writer.as_slice(), &event);
     }
 
     /// Queues a `changed` event for one account's sessions.

@@ -95,4 +95,26 @@ mod tests {
         assert!(!partner("wss://a:1", "ws://b:1").has_target());
         assert!(!partner("ws://a:1", "https://b:1").has_target());
     }
+
+    #[test]
+    fn standby_with_tls_is_verified_like_the_first_host_unless_it_has_its_own_trust() {
+        let trust = || {
+            let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+            let builder = rustls::ClientConfig::builder_with_provider(provider);
+            let builder = builder.with_safe_default_protocol_versions().unwrap();
+            let roots = rustls::RootCertStore::empty();
+            Arc::new(builder.with_root_certificates(roots).with_no_client_auth())
+        };
+        let of_first = trust();
+        let own = trust();
+        let mut first: Server = "wss://a:1".parse().unwrap();
+        first.tls = Some(Arc::clone(&of_first));
+        let login = StandbyLogin::new("wss://b:1".to_owned(), String::new());
+        for (given, expected) in [(None, &of_first), (Some(&own), &own)] {
+            let partner = Partner::default();
+            partner.set(Some(&login), &first, given);
+            let target = partner.target().unwrap();
+            assert!(Arc::ptr_eq(target.server.tls.as_ref().unwrap(), expected));
+        }
+    }
 }

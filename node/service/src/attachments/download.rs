@@ -5,7 +5,7 @@ use super::records::copy_id;
 use super::{Attachments, Permit, attachment_id, object_name};
 use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
-use futures::stream::{self, BoxStream};
+use futures::stream::{self, BoxStream, FuturesUnordered};
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::ops::Range;
 use std::sync::Arc;
@@ -166,10 +166,15 @@ impl Attachments {
         let host = self.runtime.databases.host(&sender).await?;
         let mut hosts = host.map(|host| host.record.hosts.clone()).unwrap_or_default();
         hosts.retain(|host| *host != network.id());
-        let mut error = AttachmentError::NotFound.into();
+        // All at once, so that a host that hangs does not delay the copy at the other.
+        let mut lookups = FuturesUnordered::new();
         for host in hosts {
             let source = Foreign::new(network, host, (conversation, sender), id);
-            match Download::foreign(id, source).await {
+            lookups.push(Download::foreign(id, source));
+        }
+        let mut error = AttachmentError::NotFound.into();
+        while let Some(found) = lookups.next().await {
+            match found {
                 Ok(download) => return Ok(download),
                 Err(Error::Attachment(_)) => {}
                 Err(unavailable) => error = unavailable,

@@ -5,7 +5,7 @@ use crate::error::{AttachmentError, Error};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
-use tim_catalogue::protocol::ADDRESS_UNAVAILABLE;
+use tim_catalogue::protocol::FILE_HOST_DOWN;
 use tim_core::id::MessageKey;
 use tim_federation::{Address, ClusterId, Conversation};
 use tim_node_network::Network;
@@ -82,7 +82,7 @@ impl Foreign {
             Some(response) if response.data.len() == length as usize => Ok(response),
             _ => {
                 let detail = "the cluster that stores the attachment cannot serve it; retry later";
-                Err(Error::Unavailable(&ADDRESS_UNAVAILABLE, detail.to_owned()))
+                Err(Error::Unavailable(&FILE_HOST_DOWN, detail.to_owned()))
             }
         }
     }

@@ -33,6 +33,7 @@ impl Error {
                 protocol::ACCESS_BEING_WITHDRAWN.code,
                 protocol::ADDRESS_MOVING.code,
                 protocol::ADDRESS_UNAVAILABLE.code,
+                protocol::FILE_HOST_DOWN.code,
                 protocol::GUEST_UNCONFIRMED.code,
                 protocol::USAGE_BEING_COUNTED.code,
             ]

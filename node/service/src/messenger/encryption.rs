@@ -113,7 +113,13 @@ impl Handler for Request {
         let mut response = TimResponse::default();
         match self {
             Self::Keys(token) => response = own_keys(&service.runtime.databases, account, token).await?,
-            Self::PutKeys(update) => response.token = Some(service.put_keys(account, &update).await?),
+            Self::PutKeys(update) => {
+                response.token = Some(service.put_keys(account, &update).await?);
+                service
+                    .events
+                    .notify_keys_change(account, principal.session)
+                    .await;
+            }
             Self::Records(accounts) => {
                 let accounts = service.access.accounts_for(account, accounts).await?;
                 response = service.key_records(&accounts, bytes_max).await?;

@@ -22,7 +22,10 @@ impl Service {
                 TimFetch::OPERATIONS.join(", ")
             )));
         }
-        let account = login::authenticate(&self.accounts, &fetch.auth, from).await?;
+        let account = match login::authenticate(&self.accounts, &fetch.auth, from).await {
+            Ok(account) => account,
+            Err(error) => return Err(self.addresses.explain_refused_login(&fetch.auth, error).await),
+        };
         let tenant = self
             .runtime
             .tenant_of(&account)

@@ -47,12 +47,12 @@ impl Addresses {
         let (files, files_obstacle) = self.files_of(&host, pass).await?.unzip();
         let described = describe(network, Some(&host.record)).await;
         let is_standby = |one: &&TimHost| standby.is_some_and(|standby| one.key == standby.cluster.0[..]);
-        let unreachable = standby.filter(|standby| standby.is_unreachable);
+        let unreachable = standby.and_then(|standby| standby.unreachable);
         Ok(TimNetwork {
             partners,
             standby: described.hosts.iter().flatten().find(is_standby).cloned(),
             standby_state: standby.map(|standby| standby.state.to_owned()),
-            unreachable: unreachable.map(|standby| vec![standby.cluster.to_string()]),
+            unreachable: unreachable.map(|id| vec![id.to_string()]),
             files: files.map(|tally| tally.files.cast_signed()),
             files_copied: files.map(|tally| tally.copied.cast_signed()),
             files_obstacle: files_obstacle.flatten(),

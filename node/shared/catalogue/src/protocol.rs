@@ -692,4 +692,14 @@ causes! {
         remedy: "request a smaller page, or have the backend delete messages with visibleTo",
         severity: Stays,
     }
+
+    FILE_HOST_DOWN = "TIM-P273" {
+        name: "file_host_down",
+        reason: "FileHostDown",
+        what: "The file is on a host that is down.",
+        why: "A host of its sender does not respond or cannot read it, and no other host has a copy.",
+        meaning: "The message is not affected. The file is lost only if that host never returns.",
+        remedy: "retry when the host is back, or ask the sender to send the file again",
+        severity: Retried,
+    }
 }

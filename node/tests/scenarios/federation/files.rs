@@ -20,7 +20,7 @@ const LARGE: usize = 4_500_000;
 
 pub(super) struct Sent {
     id: String,
-    mid: Option<i64>,
+    pub(super) mid: Option<i64>,
     content: Vec<u8>,
 }
 

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests stop at the first failure")]
 
+mod lost_home;
 mod push;
 mod restores;
 mod vaults;

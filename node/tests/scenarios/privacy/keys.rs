@@ -18,7 +18,7 @@ use tim_core::placement;
 use tim_proto::control::v1::RepartitionPhase;
 use tim_store::{account, grant};
 use tim_wire::extension::message::{ENCRYPTED_PLACEHOLDER, KEY_EPOCH, REACTION};
-use tim_wire::extension::{TimKeyBox, TimRequest, TimResponse, TimSessionName, op};
+use tim_wire::extension::{TimKeyBox, TimRequest, TimResponse, TimSessionName, event, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::NORMAL;
 use tim_wire::{Command, Encoding, TimAck, TimError, TimMessage, WireStruct};
@@ -252,8 +252,17 @@ async fn direct_conversation_from_setup_to_account_deletion() {
     cluster.run_all().await;
     let (mut alice, mut bob) = friends(&cluster).await;
     keys_are_swapped_atomically(&mut alice, &mut bob).await;
+    other_sessions_learn_of_new_keys(&cluster, &mut alice).await;
     let epoch = only_the_current_epoch_is_accepted(&cluster, &mut alice, &mut bob).await;
     Box::pin(deletion_removes_keys_and_grants(&cluster, alice, bob, &epoch)).await;
+}
+
+#[tim_macros::boxed]
+async fn other_sessions_learn_of_new_keys(cluster: &TestCluster, alice: &mut User) {
+    let mut laptop = Raw::online(cluster.port(0), "alice", Some("laptop"), Encoding::Json).await;
+    alice.put_keys("alice", "a private name", false).await;
+    laptop.event(event::KEYS).await;
+    laptop.close().await;
 }
 
 async fn keys_are_swapped_atomically(alice: &mut User, bob: &mut User) {

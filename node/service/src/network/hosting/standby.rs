@@ -26,7 +26,8 @@ pub(in crate::network) struct Readiness {
     pub(in crate::network) cluster: ClusterId,
     /// A value of [`standby`]. Released clients know no others.
     pub(in crate::network) state: &'static str,
-    pub(in crate::network) is_unreachable: bool,
+    /// The address's other host, while it does not respond: the standby at the home, and the reverse.
+    pub(in crate::network) unreachable: Option<ClusterId>,
 }
 
 impl Addresses {
@@ -158,6 +159,10 @@ impl Addresses {
     ) -> Result<Option<Readiness>, Report> {
         let network = self.network.as_ref();
         if let Some((network, guest)) = network.zip(host.guest()) {
+            let unreachable = match self.other_host(host) {
+                Some(home) => is_down(network, home).await.then_some(home),
+                None => None,
+            };
             let state = match self.hosting_state(host) {
                 _ if network.has_partnership_ended(guest.sponsor) == Some(true) => standby::ENDING,
                 Some(HostingState::Active) if !self.is_recovering(host).await? => standby::ACTIVE,
@@ -166,7 +171,7 @@ impl Addresses {
             return Ok(Some(Readiness {
                 cluster: network.id(),
                 state,
-                is_unreachable: false,
+                unreachable,
             }));
         }
         let Some((network, own)) = network.zip(host.standby()) else {
@@ -176,10 +181,10 @@ impl Addresses {
         let has_ended = network
             .has_partnership_ended(own.cluster)
             .filter(|_| own.is_requested);
-        let (is_unreachable, is_restored) = match network.partner_contact(own.cluster) {
-            Some(contact) => (contact.has_failed, contact.rewind_epoch > own.epochs.standby),
-            None => (!is_reachable(network, own.cluster).await, false),
-        };
+        let is_unreachable = is_down(network, own.cluster).await;
+        let is_restored = network
+            .partner_contact(own.cluster)
+            .is_some_and(|contact| contact.rewind_epoch > own.epochs.standby);
         let state = match (has_ended, own.state) {
             (Some(true), _) | (None, StandbyState::Ending) => standby::ENDING,
             _ if network.is_partner_storage_full(own.cluster) => standby::FULL,
@@ -191,7 +196,7 @@ impl Addresses {
         Ok(Some(Readiness {
             cluster: own.cluster,
             state,
-            is_unreachable,
+            unreachable: is_unreachable.then_some(own.cluster),
         }))
     }
 
@@ -218,6 +223,14 @@ fn state_of_files(pass: &FilesPass) -> &'static str {
             ..
         }) => standby::FULL,
         _ => standby::COPYING,
+    }
+}
+
+/// Returns whether a cluster does not respond. A partner is called regularly, so it needs no probe.
+async fn is_down(network: &Network, id: ClusterId) -> bool {
+    match network.partner_contact(id) {
+        Some(contact) => contact.has_failed,
+        None => !is_reachable(network, id).await,
     }
 }
 

@@ -42,7 +42,7 @@ wire_struct! {
         /// The state of that host: `copying`, `active`, `full` or `ending`.
         optional 16 "standbyState" standby_state: String,
         /// `findAddress` in a local account's session: the IDs of the hosts that do not respond, if the
-        /// address has two. `network`: the standby's ID, while it does not respond.
+        /// address has two. `network`, with a standby: the other host's ID, while it does not respond.
         optional 17 "unreachable" unreachable: Vec<String>,
     }
 }

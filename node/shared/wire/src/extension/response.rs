@@ -385,8 +385,8 @@ wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
     pub struct TimEvent {
-        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `mailbox` or
-        /// `rewind`.
+        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `keys`, `mailbox`
+        /// or `rewind`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
         optional 2 "peer" peer: String,
@@ -446,6 +446,8 @@ pub mod event {
     pub const PINS: &str = "pins";
     /// An account has changed its profile.
     pub const PROFILE: &str = "profile";
+    /// Another session of the account has stored its keys.
+    pub const KEYS: &str = "keys";
     /// A subscribed mailbox has new entries or is gone.
     pub const MAILBOX: &str = "mailbox";
     /// A database has gone back in time. Messages may be lost, and their `mid` values are assigned again.

@@ -2,21 +2,21 @@
 
 use super::{ALICE, BOB, CAROL, Pass, remove_device};
 use crate::support::administered::make_token;
-use crate::support::eventually;
 use crate::support::federation::NETWORK;
 use crate::support::federation::users::{Master, Owner, assert_error, befriend, join, join_with_standby};
 use crate::support::federation::{ALPHA, BETA, Federation, GAMMA};
 use crate::support::messenger::{messenger_auth, request};
 use crate::support::provider::with_credential;
 use crate::support::raw::{Raw, post};
+use crate::support::{eventually, http};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tim_catalogue::protocol::{HOME_REPLACED, KEY_LOGIN_REFUSED, NOT_JOINED};
 use tim_federation::{Ed25519, JoinProof, Network};
 use tim_wire::extension::login::KEY_LOGIN;
-use tim_wire::extension::{hosting, op, standby};
-use tim_wire::{Command, Encoding, TimError};
+use tim_wire::extension::{COMMAND, hosting, op, standby};
+use tim_wire::{Command, Encoding, TimError, WireStruct as _};
 
 const CONFIG: &str = "[sessions]\nper_account_max = 10\n[limits]\nfailed_logins_per_address_per_minute = 0\n";
 
@@ -54,6 +54,19 @@ async fn enrol(
 ) -> Result<Pass, TimError> {
     let answer = answer(net, site, master, device, 0).await;
     Ok(Pass(device, exchange(net, site, device, answer).await?))
+}
+
+/// Returns the standby's response to a request that opens no session.
+#[tim_macros::boxed]
+async fn fetch(net: &Federation, pass: &Pass) -> Value {
+    let auth = with_credential(&pass.1, pass.0).encode_payload(Encoding::Json);
+    let auth: Value = serde_json::from_slice(&auth).unwrap();
+    let payload = json!({"auth": auth, "request": {"id": 1, "op": op::CONVERSATIONS}});
+    // The highest bit selects JSON.
+    let mut frame = vec![COMMAND | 0x80];
+    frame.extend(payload.to_string().into_bytes());
+    let response = http::request(net[BETA].port(0), "POST", "/tim2", &frame).await;
+    serde_json::from_slice(&response.unwrap().1[1..]).unwrap()
 }
 
 /// Returns the network, and a token for alpha's admin API.
@@ -103,6 +116,9 @@ async fn key_logs_a_device_in_at_the_standby_of_a_lost_home_until_that_is_replac
             info.starts_with(HOME_REPLACED.code) && info.ends_with(&name)
         })
         .await;
+        let refusal = fetch(&net, ended).await;
+        let info = refusal["error"]["info"].as_str().unwrap();
+        assert!(info.starts_with(HOME_REPLACED.code), "{info}");
     }
     eventually("the key works again", async || {
         enrol(&net, BETA, ALICE, "laptop").await.is_ok()
