@@ -78,6 +78,8 @@ export class Connection {
   standby?: { url: string; credential: string };
   /** The same while it is in use. */
   atStandby?: Connection["standby"];
+  /** Finds a more exact cause of a logout, which waits for it. */
+  explainLogout?: (error: TimError) => Promise<TimError> | undefined;
   #options: ConnectionOptions;
   #listener: Listener;
   #failover: Failover;
@@ -239,7 +241,9 @@ export class Connection {
     const { payload } = frame;
     const acked = frame.command === Command.Ack ? payload.timType : undefined;
     if (acked === Command.Logout) {
-      this.close(new TimError("loggedOut", "another login, a password change or an administrator ended the session"));
+      this.#loggedOut(
+        new TimError("loggedOut", "another login, a password change or an administrator ended the session"),
+      );
     } else if (this.state !== "online") {
       if (acked !== undefined) this.#loginResult(payload);
     } else if (acked === 0 && !payload.ok) {
@@ -247,6 +251,14 @@ export class Connection {
     } else {
       this.#listener.frame(frame);
     }
+  }
+
+  #loggedOut(error: TimError): void {
+    const explained = this.explainLogout?.(error);
+    if (!explained) return void this.close(error);
+    // The socket's close event must not start a new login.
+    this.#abandon(true);
+    void explained.then((cause) => this.close(cause));
   }
 
   #loginResult(ack: Payload): void {

@@ -402,6 +402,8 @@ export function toNotification({ event }: Response): Event | undefined {
       return ["pins", { conversation }];
     case "profile":
       return ["profile", { account }];
+    case "keys":
+      return ["keys", undefined];
     case "rewind":
       return ["rewind", { epoch: event.rewindEpoch ?? 0 }];
     default:

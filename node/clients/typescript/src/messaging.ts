@@ -485,6 +485,11 @@ export class Messaging extends Session {
         if (error instanceof TimError && this.state !== "closed") this.notify(["error", error]);
       }
     });
+    this.on("keys", async () => {
+      // Listing the devices reads the vault. A sync could write it, and so cause this event on the other device again.
+      // The next login repeats a failure.
+      if (await keys.exist()) await keys.run("devices").catch(() => {});
+    });
     this.repairAfterRewinds(() => keys.rewound());
     return { keys, messages, api, network };
   }

@@ -230,6 +230,8 @@ export interface Events {
   pins: { conversation: Conversation };
   /** An account has changed its profile. */
   profile: { account: string };
+  /** Another device has changed the account's keys, such as a private name. `encryption.names()` has the change. */
+  keys: undefined;
   /** The server may have lost recent data, and assigns its `mid`s again. Discard every `mid`, and reload. */
   rewind: { epoch: number };
   /** The new value of `client.conversations`. */

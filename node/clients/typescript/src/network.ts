@@ -40,7 +40,7 @@ export interface NetworkStatus {
   standby?: NetworkCluster;
   /** `full`: it has no room for the address or its newest messages. `ending`: it deletes its copy after 30 days. */
   standbyState?: "copying" | "active" | "full" | "ending";
-  /** After `find` in a local account's session: the IDs of the hosts that do not respond, if there are two. */
+  /** The IDs of the hosts that do not respond: after `status` if there is a standby, and after a local account's `find`. */
   unreachable?: string[];
 }
 

@@ -8,12 +8,13 @@ import type { DeviceKeys, Host } from "./device_keys.ts";
 import type { DeviceStore } from "./device_store.ts";
 import { TimError } from "./errors.ts";
 import { failBack } from "./failback.ts";
+import { post } from "./http.ts";
 import type { Event } from "./model.ts";
 import type { Network, NetworkStatus } from "./network.ts";
 import type { Request } from "./outbox.ts";
 import { clock, fromUtf8 } from "./platform.ts";
 import type { Session } from "./session.ts";
-import { Command, type Payload } from "./wire.ts";
+import { Command, encode, type Payload } from "./wire.ts";
 
 const WATCH_INTERVAL_MS = 2000;
 /** A host that does not respond to a ping within this time counts as failed. */
@@ -22,6 +23,10 @@ const SILENCE_MS = 5000;
 const HEAD_START_MS = 2000;
 /** Another device may add or change the standby at any time. */
 const REFRESH_MS = 300_000;
+/** A standby logs its guests out just before it ends their credentials. */
+const CREDENTIAL_END_MS = 500;
+/** How long a logout waits for its cause. */
+const EXPLANATION_MS = 3000;
 const BACKOFF_MS = { first: 250, max: REFRESH_MS } as const;
 
 type Login = NonNullable<Connection["standby"]>;
@@ -73,6 +78,7 @@ class Standby {
     this.#firstUrl = host.connection.url;
     this.#downSince = clock();
     this.#loaded = this.#load().catch(() => {});
+    host.connection.explainLogout = (error) => this.#explainLogout(error);
     host.client.on("state", () => this.#stateChanged());
     // Without a conversation, it may announce another standby.
     host.client.on("changed", ({ conversation }) => {
@@ -88,6 +94,23 @@ class Standby {
     const isSetting = payload.op === "preferences" || (command === Command.Nodes && payload.usermap);
     if (isSetting && !this.#host.connection.atStandby) this.#prepare().catch(() => {});
     return result;
+  }
+
+  /** Finds out whether the address has a new home. A login would too, but could evict the device that evicted this one. */
+  #explainLogout(logout: TimError): Promise<TimError> | undefined {
+    const { connection, options } = this.#host;
+    const [{ url }, used] = [connection, connection.atStandby ?? options.credentials];
+    if (!("credential" in used) || logout.reason) return undefined;
+    const auth = { extend: { "tim.device": options.device?.id, "tim.credential": used.credential } };
+    const frame = encode(Command.Extension, { auth, request: { id: 1, op: "conversations", limit: 1 } });
+    return new Promise((resolve) => {
+      const limit = setTimeout(() => resolve(logout), EXPLANATION_MS);
+      setTimeout(async () => {
+        const refusal = await post(url, frame, options).catch((error) => error);
+        clearTimeout(limit);
+        resolve(refusal.timCode === "TIM-P214" ? refusal : logout);
+      }, CREDENTIAL_END_MS);
+    });
   }
 
   async #load(): Promise<void> {
