@@ -54,7 +54,12 @@ test("after the loss of the home and the only device, the saved key restores eve
   const base = new URL(".", standby.replace("ws", "http")).href;
   expect(base).toBe(cluster.peerUrl);
   const atHome = await open(LOGIN);
-  await logInWithKey(atHome, key);
+  await press(atHome, "Use a recovery key");
+  const file = { name: "timcluster.recovery", mimeType: "text/plain", buffer: Buffer.from(`${key}\n`) };
+  await atHome.page.getByLabel("Or open its file").setInputFiles(file);
+  await expect(atHome.page.getByLabel("Recovery key", { exact: true })).toHaveValue(key);
+  await pick(atHome, "Log in");
+  await atHome.shows("#conversations a", "before the loss");
   await atHome.click("#conversations a", "Bob");
   await receives(atHome, "before the loss");
   await atHome.page.close();
@@ -82,7 +87,9 @@ test("after the loss of the home and the only device, the saved key restores eve
   await say(bob, "welcome back");
   await receives(recovered, "welcome back");
 
+  await recovered.shows("#connection", "does not respond. Your network chats continue");
   await press(recovered, "Account and settings");
+  await recovered.shows("#hosts", "(does not respond)");
   await recovered.shows("#hosts", `${new URL(base).host} (this server)`);
   await pick(recovered, "Replace a lost host…");
   await recovered.shows("#own-invitation", "tim:timc1");

@@ -37,7 +37,7 @@ const TAB_RESPONSE_MS = 500;
 const isWebApp = document.querySelector("link[rel=manifest]") !== null;
 const hasDemo = about.registration && !isWebApp && !tenant && providers.length === 0;
 
-const { AddressSession } = about.federation ? await import("./account/network.js") : {};
+const federation = about.federation ? await import("./account/network.js") : undefined;
 const signOns = providers.length > 0 ? await signOn() : undefined;
 let view = new AbortController();
 
@@ -57,9 +57,9 @@ function switchTo(name) {
 }
 
 /** @param {State} state @param {string} [note] */
-function showConnection(state, note) {
-  setText(byId("connection"), CONNECTION[state] + (note && state !== "online" ? ` ${note}` : ""));
-  byId("connection").className = state === "online" ? "unseen" : "banner";
+function showConnection(state, note = "") {
+  setText(byId("connection"), state === "online" && note ? note : `${CONNECTION[state]} ${note}`.trim());
+  byId("connection").className = state === "online" && !note ? "unseen" : "banner";
 }
 
 /** The browser keeps what an offline start needs for as long as it keeps a login. */
@@ -145,7 +145,7 @@ function showMessenger(chat, name) {
   addEventListener("beforeunload", (event) => eitherSide((it) => it.isSending) && event.preventDefault(), { signal });
   client.on("state", ({ state, error }) => {
     if (signal.aborted) return;
-    showConnection(state, error?.timCode === "TIM-P212" ? describe(error) : address?.note);
+    showConnection(state);
     if (state === "online") checkServer(client.server);
     if (state !== "closed") return;
     if (chat.ended === "otherTab") return showPaused(name);
@@ -189,9 +189,13 @@ function showMessenger(chat, name) {
     clearHash();
     show(chat);
   };
+  /** @param {string} note */
+  const showNote = (note) => signal.aborted || showConnection(client.state ?? "connecting", note);
   // After a login with the recovery key, the only session is the address's.
-  const address = AddressSession && !chat.isAddress ? new AddressSession(chat, ended, signal) : undefined;
-  if (address) address.onNote = () => signal.aborted || showConnection(client.state ?? "connecting", address.note);
+  if (chat.isAddress) federation?.watchHosts(chat, showNote);
+  const address = chat.isAddress
+    ? undefined
+    : federation && new federation.AddressSession(chat, ended, showNote, signal);
   show(chat);
 }
 

@@ -9,7 +9,16 @@ import { Keys } from "./encryption/keys.js";
 import { calls, loaded } from "./on_demand.js";
 import { People } from "./contacts/people.js";
 import { isNetworkId, isOwnMessage, mentionsAccount } from "@timcluster/client";
-import { byRecency, contactOf, isLocal, isPrivate, keyOf, SYSTEM, unlisted } from "./conversations/summaries.js";
+import {
+  byRecency,
+  contactOf,
+  hasPlaceholder,
+  isLocal,
+  isPrivate,
+  keyOf,
+  SYSTEM,
+  unlisted,
+} from "./conversations/summaries.js";
 import { CHAT_MESSAGE, Thread } from "./thread/thread.js";
 
 /** @import { PrivateChats } from "./encryption/private_chats.js" */
@@ -56,6 +65,10 @@ export class Chat {
   directory;
   /** An address's writes that have not reached its other host for a while. @type {Events["waiting"]} */
   waiting = [];
+  /** Whether only a host that is down has an own file, by the attachment's ID. @type {Map<string, boolean>} */
+  isFileStranded = new Map();
+  /** The decrypted last messages of chats that the app layer has not loaded, by `keyOf`. @type {Map<string, Message>} */
+  previews = new Map();
   /** Whether a call is ringing or in progress. */
   inCall = false;
   /** The messages and edits that have left the composer, but may not be in the outbox yet. */
@@ -105,6 +118,8 @@ export class Chat {
     on("revoked", () => this.on.message(""));
     on("burned", () => this.on.message(""));
     on("edited", (edit) => mentionsAccount(edit, this.me) && this.announce(edit));
+    on("edited", ({ conversation }) => this.previews.delete(keyOf(conversation)) && this.#decryptPreviews());
+    on("keys", () => this.people.loadPrivateNames().catch(console.warn));
     // Later deliveries wait until the code has loaded, so it misses none of the call's signals.
     client.on(
       "message",
@@ -302,6 +317,8 @@ export class Chat {
   /** Waits for a change of keys or trust, and loads the messages again that were unreadable. @param {Promise<void>} change */
   async changeKeys(change) {
     await change;
+    this.previews.clear();
+    this.#decryptPreviews();
     await this.keys.refresh();
     await this.people.loadPrivateNames();
     this.findPrivate();
@@ -335,12 +352,19 @@ export class Chat {
       await this.client.syncConversations();
       Object.assign(this, { synced: true, syncError: "" });
       this.people.loadPrivateNames().catch(console.warn);
+      this.#decryptPreviews();
       this.#refreshHidden();
       if (!this.private) this.findPrivate();
     } catch (error) {
       this.syncError = describe(error);
     }
     this.changed();
+  }
+
+  /** After a failure, the placeholders stay until the next login. */
+  #decryptPreviews() {
+    if (!this.conversations.some(hasPlaceholder)) return;
+    import("./encryption/previews.ts").then(({ decryptPreviews }) => decryptPreviews(this)).catch(() => {});
   }
 
   /** A block or its end does not return a hidden chat to the list, so no sync reports it. @param {Conversation} [changed] */

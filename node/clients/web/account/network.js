@@ -11,28 +11,22 @@ import { t } from "../shared/i18n.js";
 import { panels, recovery } from "../on_demand.js";
 import { hostName } from "../shared/server.js";
 import { deviceId } from "../shared/storage.js";
+import { STANDBY_STATES, watchHosts } from "./hosts.js";
 import { hasPush } from "./push.js";
 import { LoginArea } from "./login_area.js";
 import { addressSession, connect, keepWork } from "./session.js";
 
 /** @import { Chat } from "../chat.js" */
-/** @import { HostChoice, JoinMode, NetworkStatus } from "@timcluster/client" */
+/** @import { HostChoice, JoinMode, NetworkStatus, TimError } from "@timcluster/client" */
+
+export { showHosts, watchHosts } from "./hosts.js";
 
 const POLL_MS = 250;
 const WAIT_MS = 120_000;
 /** A page that starts without its server waits this long before it tries the address's standby. */
 const STANDBY_AFTER_MS = 2000;
-/** A write normally reaches the other host sooner, and is then never marked. */
-const MARK_AFTER_MS = 4000;
 const LOGOUT_WAIT_MS = 2000;
 const PARTNER = t`A partner of this server keeps a copy of your encrypted chats, and takes over if this server fails. It sees whom you talk to.`;
-const AT_STANDBY = t`Your network chats continue at your standby server.`;
-const STANDBY_STATES = {
-  copying: t`Your standby server is copying your chats.`,
-  active: t`Your standby server takes over if the other one fails.`,
-  full: t`Your standby server has no room for your chats. Tell your administrator.`,
-  ending: t`Your standby server will delete its copy of your chats after 30 days. Add another one.`,
-};
 
 /** @param {number} milliseconds */
 const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds));
@@ -44,28 +38,11 @@ function progressText({ conversations = 0, copied = 0, files = 0, filesCopied = 
   return conversations + files > 0 ? counts : "";
 }
 
-/** Keeps `chat.waiting` current. @param {Chat} chat */
-function markWaiting(chat) {
-  const { client } = chat;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  let timer;
-  const show = () => {
-    chat.waiting = client.network.waiting;
-    chat.changed();
-  };
-  client.on("waiting", (all) => {
-    if (all.length === 0) timer = void clearTimeout(timer);
-    if (chat.waiting.length > 0) show();
-    else if (all.length > 0) timer ??= setTimeout(show, MARK_AFTER_MS);
-  });
-}
-
 export class AddressSession {
   /** Set while the address is logged in. @type {Chat | undefined} */
   chat;
-  /** What the user must know while the local account is offline. */
-  note = "";
-  onNote = () => {};
+  #note = "";
+  #onNote;
   #local;
   #ended;
   #isLoggingOut = false;
@@ -79,9 +56,12 @@ export class AddressSession {
   /**
    * @param {Chat} local
    * @param {() => void} ended Called when the address's session ends.
+   * @param {(note: string) => void} showNote Gets what the user must know while the local account is offline.
    * @param {AbortSignal} signal The login's lifetime.
    */
-  constructor(local, ended, signal) {
+  constructor(local, ended, showNote, signal) {
+    this.#onNote = () => showNote(local.client.state === "online" ? "" : this.#note);
+    local.client.on("state", this.#onNote);
     this.#local = local;
     this.#ended = ended;
     const online = local.messenger.online().then(
@@ -112,16 +92,6 @@ export class AddressSession {
       if (chat) await attempt(panels().then(({ askForDisplayName }) => askForDisplayName(chat)));
     }
     return this.chat;
-  }
-
-  /** Returns a sentence about the standby, and whether this server has one to add. */
-  async describeStandby() {
-    const { hosts = [], standbyState } = (await this.chat?.client.network.status()) ?? {};
-    const lacksOne = hosts.length < 2 || standbyState === "full" || standbyState === "ending";
-    const { client } = this.#local;
-    const { partners = [] } = lacksOne && client.state === "online" ? await client.network.status() : {};
-    const canAdd = partners.some(({ id }) => !hosts.some((host) => host.id === id));
-    return { text: standbyState ? STANDBY_STATES[standbyState] : "", canAdd };
   }
 
   addStandby() {
@@ -166,7 +136,6 @@ export class AddressSession {
 
   async #resume() {
     const { state, hosts, standbyState } = await this.#local.client.network.status();
-    if (standbyState === "full" || standbyState === "ending") toast(STANDBY_STATES[standbyState]);
     // A new second host may lack the keys. A first one has no other source for them than this device.
     const isFirst = hosts.length === 1 || standbyState === "copying";
     if (state === "active" || (state === "copying" && isFirst)) await this.#connect();
@@ -182,15 +151,21 @@ export class AddressSession {
     return hasMoved;
   }
 
-  /** Explains why the address is online without the local account, or why the standby refuses it. @param {Chat} chat */
-  #explainState({ client }) {
-    client.on("state", ({ state, error }) => {
-      const isRefused = error?.timCode === "TIM-P212" || error?.timCode === "TIM-P214";
-      if (isRefused) this.note = describe(error);
-      else if (state === "online") this.note = AT_STANDBY;
-      else if (this.note === AT_STANDBY) this.note = "";
-      this.onNote();
-    });
+  /** Explains the end of the address's session. It does not log in again, which could evict another device. @param {TimError} error */
+  async #explainEnd(error) {
+    const { client } = this.#local;
+    const status = client.state === "online" ? await client.network.status().catch(() => undefined) : undefined;
+    if (status && status.state !== "active") {
+      return toast(t`Your network chats are disconnected. This server may no longer host your address.`);
+    }
+    this.#setNote(describe(error));
+    toast(describe(error));
+  }
+
+  /** @param {string} note */
+  #setNote(note) {
+    this.#note = note;
+    this.#onNote();
   }
 
   async #connect() {
@@ -217,8 +192,7 @@ export class AddressSession {
     const prepare = (chat) => {
       opened = chat;
       alertWhileAway(chat, local.client);
-      this.#explainState(chat);
-      markWaiting(chat);
+      watchHosts(chat, (note) => this.#setNote(note), true);
     };
     const chat = await connect(addressSession(local.me), credentials, { tabs: false, prepare });
     chat.on.change = () => local.changed();
@@ -228,9 +202,7 @@ export class AddressSession {
       this.chat = undefined;
       if (local.client.state === "closed") return;
       this.#ended();
-      if (error) toast(t`Your network chats are disconnected. This server may no longer host your address.`);
-      // The standby's refusal of the next login names a new home.
-      if (error?.kind === "loggedOut" && local.client.state !== "online") this.#connect().catch(() => {});
+      if (error) void this.#explainEnd(error);
     });
     this.chat = chat;
     local.changed();

@@ -4,6 +4,7 @@ import { displayAddress, type NetworkCluster, TimError } from "@timcluster/clien
 import { addressOf } from "../../typescript/src/network.ts";
 import { hostsOfKey, keyWithHosts, logInWithKey } from "../../typescript/src/recovery.ts";
 import type { Chat } from "../chat.js";
+import { RECOVERY_FIELD } from "../encryption/encryption_forms.js";
 import { showSheet } from "../shared/dialogs.js";
 import { button, element, saveFile, toast } from "../shared/dom.js";
 import { showForm } from "../shared/form_dialog.js";
@@ -14,7 +15,6 @@ import { encode } from "../vendor/uqr.js";
 import { deviceName } from "./device_name.js";
 import { connect, thisDevice } from "./session.js";
 
-const KEY_FIELD = { name: "key", label: t`Recovery key` };
 const MODULE_PIXELS = 4;
 
 const paragraph = (...content: (string | Node)[]) => element("p", {}, ...content);
@@ -52,7 +52,7 @@ export async function saveKey({ client, me }: Chat): Promise<void> {
   const title = t`Save your key with your hosts`;
   const content = [paragraph(t`Do this whenever your hosts change, so that you know where to go if one is lost.`)];
   let copies: Node[] = [];
-  await showForm({ title, label: t`Continue`, content, fields: [KEY_FIELD] }, async (value) => {
+  await showForm({ title, label: t`Continue`, content, fields: [RECOVERY_FIELD] }, async (value) => {
     if ((await addressOf(value("key"))) !== me) throw new Error(t`This is not the recovery key of your address.`);
     const { hosts, cluster } = await client.network.status();
     copies = keyCopies(value("key"), hosts, cluster.id);
@@ -73,7 +73,7 @@ function otherHosts(savedKey: string): Node[] {
 export function logIn(stays: boolean, done: (chat: Chat, name: string) => void): Promise<boolean> {
   const text = t`Paste your saved key to open your network chats. It works at each of your hosts, without an account there.`;
   const elsewhere = element("div", { id: "other-hosts" });
-  const form = { title: t`Log in with a recovery key`, label: t`Log in`, fields: [KEY_FIELD], context: "login" };
+  const form = { title: t`Log in with a recovery key`, label: t`Log in`, fields: [RECOVERY_FIELD], context: "login" };
   return showForm({ ...form, content: [paragraph(text)], below: [elsewhere] }, async (value) => {
     const key = value("key");
     elsewhere.replaceChildren();
@@ -114,7 +114,7 @@ export async function replaceHost(address: Chat, local?: Chat): Promise<void> {
   const lost = hosts.find(({ id }) => unreachable.includes(id));
   if (!lost) return void showSheet(title, paragraph(t`Both of your hosts respond.`));
   const text = t`${hostName(lost)} does not respond. Drop it for good? A partner of this server takes its place, if there is one.`;
-  const form = { title, label: t`Replace it`, content: [paragraph(text)], fields: [KEY_FIELD], danger: true };
+  const form = { title, label: t`Replace it`, content: [paragraph(text)], fields: [RECOVERY_FIELD], danger: true };
   await showForm(form, async (value) => {
     await network.join(value("key"), "add", undefined, { replace: lost.id });
     // A login gets the credential for a new standby.

@@ -7,14 +7,14 @@ import { confirmed } from "../shared/dialogs.js";
 import { button, byId, copyLink, drawAvatar, element, find, input, onSubmit, render, setText } from "../shared/dom.js";
 import { prepareDevice, resetIdentity } from "../encryption/encryption_forms.js";
 import { describe } from "../shared/errors.js";
-import { dayLabel } from "../shared/format.js";
+import { clock, dayLabel } from "../shared/format.js";
 import { withdrawOffer } from "./notification_offer.ts";
 import { t } from "../shared/i18n.js";
 import { invitation } from "../shared/navigation.js";
 import { hasNotifications, supportsNotifications } from "./push.js";
 import { startNotifications, stopNotifications } from "./push_subscription.js";
 import { displayAddress } from "@timcluster/client";
-import { about, hostName, providers } from "../shared/server.js";
+import { about, providers } from "../shared/server.js";
 import { declinedAccount, playsSound, savedSignOn, savedWork, theme } from "../shared/storage.js";
 
 /** @import { AddressSession } from "./network.js" */
@@ -65,7 +65,9 @@ export function settingsView(chat, { name, logOut }, address, signal) {
 
   /** @param {{id: string, resource?: string, lastLogin: number, current: boolean}} device @param {boolean} hasKeys */
   function deviceRow({ id, resource, lastLogin, current }, hasKeys) {
-    const detail = (current ? t`This device` : t`Last login: ${dayLabel(lastLogin)}`) + (hasKeys ? t` · has keys` : "");
+    // Browsers of one kind have the same name.
+    const time = `${dayLabel(lastLogin)} ${clock.format(lastLogin)}`;
+    const detail = (current ? t`This device` : t`Last login: ${time}`) + (hasKeys ? t` · has keys` : "");
     const titles = element("span", { className: "titles" }, element("strong", { title: id }, resource || id));
     titles.append(element("span", {}, detail));
     const run = update(() => remove(id));
@@ -107,19 +109,7 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   }
 
   async function showHosts() {
-    const { hosts, cluster, standby, invitation = me, waiting = [] } = await client.network.status();
-    // It is not percent-encoded, so that every client finds the invitation in it.
-    link.href = `#add=tim:${displayAddress(invitation).replace(/^tim:/, "")}`;
-    const names = hosts.map((host) => (host.id === cluster.id ? t`${hostName(host)} (this server)` : hostName(host)));
-    setText(byId("hosts"), names.join("\n"));
-    byId("replace-host").hidden = hosts.length < 2;
-    // A room's ID is longer than an address, and its topic is in the missing log.
-    const chats = waiting.map((id) => (id.length > me.length ? t`Room` : chat.people.name(id))).join(", ");
-    setText(byId("waiting-chats"), chats && t`These chats resume when their hosts return: ${chats}`);
-    byId("leave-host").hidden = hosts.length < 2 || Boolean(standby) || !address;
-    const { text = "", canAdd } = (await address?.describeStandby()) ?? {};
-    setText(byId("standby-state"), text);
-    byId("add-standby").hidden = !canAdd;
+    link.href = await (await import("./network.js")).showHosts(chat, address?.local);
   }
 
   async function refresh() {
@@ -159,8 +149,6 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   );
   byId("hosting").hidden = !chat.isAddress;
   for (const id of ["change-password", "delete-account"]) byId(id).hidden = chat.isAddress;
-  // A login with the recovery key has no local account.
-  byId("log-out").hidden = chat.isAddress && Boolean(address);
   if (savedSignOn(name)) byId("change-password").hidden = true;
   if (about.selfDeletion === false) byId("delete-account").hidden = true;
   byId("link-login").hidden = chat.isAddress || providers.length === 0;
@@ -234,8 +222,9 @@ export function settingsView(chat, { name, logOut }, address, signal) {
   });
   byId("log-out").addEventListener("click", async () => {
     const question = t`Some messages are not sent yet. They are lost if you log out now.`;
-    if (chat.isSending && !(await confirmed(question, t`Log out`))) return;
-    await stopNotifications(client).catch(() => {});
+    const local = address?.local ?? chat;
+    if ((local.isSending || address?.chat?.isSending) && !(await confirmed(question, t`Log out`))) return;
+    await stopNotifications(local.client).catch(() => {});
     logOut();
   });
   return () => {

@@ -1,7 +1,7 @@
 // The sidebar: friend requests, invitations and conversations.
 
 import { nameFilter } from "./name_filter.js";
-import { byRecency, isPrivate, keyOf } from "./summaries.js";
+import { byRecency, hasPlaceholder, isPrivate, keyOf } from "./summaries.js";
 import {
   arrowKeys,
   button,
@@ -76,9 +76,9 @@ export function listView(chat, other) {
 /** @type {(chat: Chat, summary: ConversationSummary) => string} */
 function previewText(chat, summary) {
   const { conversation, contact } = summary;
-  // The server's preview of an encrypted message is a placeholder.
-  const isReadable = !summary.encrypted || summary.preview?.encrypted || summary.preview?.mid === 0;
-  const preview = isReadable ? summary.preview : undefined;
+  const decrypted = chat.previews.get(keyOf(conversation));
+  const isNewest = decrypted?.mid === summary.preview?.mid && decrypted?.id === summary.preview?.id;
+  const preview = hasPlaceholder(summary) ? isNewest && decrypted : summary.preview;
   const applicants = chat.applicants.of(conversation.room).length;
   if (applicants > 0) return applicants === 1 ? t`1 join request` : t`${applicants} join requests`;
   if (contact === "outgoing") return t`Friend request sent`;

@@ -45,5 +45,8 @@ export function unlisted(conversation, fields) {
   return { key: "", conversation, ...counts, ...flags, ...fields };
 }
 
+/** The server cannot preview an encrypted message. @param {ConversationSummary} summary */
+export const hasPlaceholder = ({ encrypted, preview }) => encrypted && Boolean(preview?.mid) && !preview?.encrypted;
+
 /** The order of the list. @type {(one: ConversationSummary, other: ConversationSummary) => number} */
 export const byRecency = (one, other) => +other.pinned - +one.pinned || other.timestamp - one.timestamp;

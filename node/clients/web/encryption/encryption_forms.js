@@ -1,6 +1,7 @@
 // The dialogs of end-to-end encryption: setting up, adding and removing devices, and comparing fingerprints.
 
 import { deviceName } from "../account/device_name.js";
+import { loaded } from "../on_demand.js";
 import { confirmed, showSheet } from "../shared/dialogs.js";
 import { showForm } from "../shared/form_dialog.js";
 import { button, element, saveFile, toast } from "../shared/dom.js";
@@ -10,7 +11,15 @@ import { t } from "../shared/i18n.js";
 /** @import { Conversation } from "@timcluster/client" */
 
 const DEVICE_NAME = deviceName();
-export const RECOVERY_FIELD = { name: "key", label: t`Recovery key` };
+export const RECOVERY_FIELD = {
+  name: "key",
+  label: t`Recovery key`,
+  file: {
+    label: t`Or open its file or QR code`,
+    /** @param {File} file */
+    read: async (file) => (await loaded(import("./key_file.ts"))).readKey(file),
+  },
+};
 
 /** @param {string} text */
 const paragraph = (text) => element("p", {}, text);

@@ -8,7 +8,7 @@ import { TimError } from "@timcluster/client";
 /** @import { TimelineItem } from "@timcluster/client/app" */
 
 /** Keys are a code, a context and a code, a catalogue code, or one with its cause. Other errors show the server's own text. */
-const SENTENCES = new Map([
+export const SENTENCES = new Map([
   ["login 4102", t`The name or password is wrong, or the account is blocked.`],
   ["4106", t`There is no account with this name or address.`],
   ["4108", t`This room has been deleted.`],
@@ -36,14 +36,6 @@ const SENTENCES = new Map([
   ["TIM-P141", t`You have added too many private contacts today. Try again tomorrow.`],
   ["TIM-P156", t`You need an invitation code to register. Ask an administrator for one.`],
   ["TIM-P157", t`This invitation code is wrong, expired or used up. If you have already registered, log in.`],
-  [
-    "TIM-P212",
-    t`Your standby server waits for your own server to confirm your access. Nothing is lost. If your server is gone for good, join the network on another one with your recovery key.`,
-  ],
-  [
-    "TIM-P213",
-    t`Your recovery key cannot log in. Log in to your account on your own server, or ask its administrator.`,
-  ],
   ["TIM-P225", t`You have sent too much today. Try again later.`],
   ["TIM-P226", t`This message is too long. Split it.`],
   ["password 4102", t`The password is wrong.`],

@@ -16,6 +16,7 @@ import { select } from "./navigation.js";
  * @property {boolean} [checkbox]
  * @property {boolean} [required] For a checkbox.
  * @property {string} [password] The `autocomplete` value of a password field.
+ * @property {{label: string, read: (file: File) => Promise<string>}} [file] Offers to take the value from a file.
  */
 
 /**
@@ -26,15 +27,25 @@ import { select } from "./navigation.js";
  * @returns {Promise<boolean>} Whether it was submitted, once it has closed.
  */
 export function showForm({ title, label, fields, content = [], below = [], context, danger }, submit) {
-  const labels = fields.map(
-    ({ name, label, value = "", optional, checkbox, required = false, password, maxLength = 400 }) => {
+  const labels = fields.flatMap(
+    ({ name, label, value = "", optional, checkbox, required = false, password, maxLength = 400, file }) => {
       if (checkbox) {
         return element("label", { className: "switch" }, label, element("input", { name, type: "checkbox", required }));
       }
       const properties = { name, value, required: !optional, maxLength, autocapitalize: "none", spellcheck: false };
       const field = element("input", properties);
       if (password) Object.assign(field, { type: "password", autocomplete: password });
-      return element("label", {}, label, field);
+      if (!file) return element("label", {}, label, field);
+      const picker = element("input", { type: "file" });
+      picker.addEventListener("change", async () => {
+        setText(error, "");
+        try {
+          for (const chosen of picker.files ?? []) field.value = await file.read(chosen);
+        } catch (cause) {
+          setText(error, describe(cause));
+        }
+      });
+      return [element("label", {}, label, field), element("label", {}, file.label, picker)];
     },
   );
   const error = element("p", { className: "error", role: "alert" });

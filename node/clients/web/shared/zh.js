@@ -679,6 +679,16 @@ export default {
   "not a friend": "非好友",
   offline: "离线",
   "on one server only": "仅在一台服务器上",
+  "file on a server that is down": "文件所在的服务器已停机",
+  "This file is on a server that is down. Try again when it is back.": "此文件所在的服务器已停机。请在它恢复后重试。",
+  "{0} does not respond.": "{0} 没有响应。",
+  "{0} (does not respond)": "{0}（没有响应）",
+  "Your standby server does not respond, so it cannot take over. If it is gone for good, replace it.":
+    "你的备用服务器没有响应，因此无法接管。如果它已永久停用，请替换它。",
+  "Or open its file or QR code": "或打开它的文件或二维码",
+  "This file holds no key.": "此文件中没有密钥。",
+  "This browser cannot read QR codes. Scan it with a camera app, and paste the text.":
+    "此浏览器无法识别二维码。请用相机应用扫描，然后粘贴文本。",
   "old key": "旧密钥",
   online: "在线",
   "online at {0}": "已连接到 {0}",

@@ -180,13 +180,9 @@ function drawMedia({ chat, conversation }, { attachment, upload, mid, state, voi
 }
 
 /** @type {(host: Host, item: Item, summary: ConversationSummary, target: HTMLElement, isBot?: boolean) => void} */
-function drawMeta(
-  { chat, conversation },
-  { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, unsaved, extend, backend, visibleTo },
-  { peerReadMid },
-  target,
-  isBot,
-) {
+function drawMeta({ chat, conversation }, item, { peerReadMid }, target, isBot) {
+  const { from, mid, state, timestamp, editedAt, encrypted, incomplete, queued, unsaved, extend, backend } = item;
+  const { visibleTo, attachment } = item;
   const { receipts, pins } = chat.thread(conversation).snapshot;
   let [symbol, receipt] = ["", ""];
   const isMine = isOwnMessage({ from, backend }, chat.me);
@@ -208,6 +204,7 @@ function drawMeta(
     backend && t`automatic`,
     visibleTo && t`only visible to you`,
     isMine && state === "sent" && mid >= (waiting?.firstMid ?? Infinity) && t`on one server only`,
+    attachment && chat.isFileStranded.get(attachment.id) && t`file on a server that is down`,
     state === "growing" && t`writing…`,
     state === "sent" && incomplete && t`incomplete`,
     editedAt && !callRecords.text?.({ extend }) && t`edited`,
