@@ -82,10 +82,13 @@ test("everything works by keyboard, and errors are sentences", async ({ open }) 
   await tab.enter(null, "wrong");
   await tab.shows("#login .error", "The name or password is wrong, or the account is blocked. (4105");
   await expect(tab.at("#password")).toBeFocused();
+  await keys("Tab", "Space");
+  await expect(tab.at("#password")).toHaveAttribute("type", "text");
   await keys("Tab", "Tab", "Tab", "Enter");
+  await expect(tab.at("#password")).toHaveAttribute("type", "password");
   await tab.shows("#login .error", "This name is taken. Log in, or choose another name. (4101");
   await tab.at("#name").fill("free");
-  await keys("Tab", "Tab", "Tab", "Tab", "Enter");
+  await keys("Tab", "Tab", "Tab", "Tab", "Tab", "Enter");
   await expect(tab.at("#chats-title")).toBeFocused();
 
   await keys("Tab", "Tab", "Tab", "ArrowDown", "Enter");

@@ -46,7 +46,7 @@ test("the page omits the erasures that the server forbids", async ({ open, logIn
   await say(alice, "my own");
   await expect(message(alice, "my own").locator(".receipt")).toHaveAttribute("title", /Sent|Read/);
   await actOn(alice, "my own", "Delete", "Delete");
-  await alice.shows(".messages", "This message was deleted.");
+  await expect(alice.at(".messages .text")).toHaveText(["direct"]);
 
   const room = await bob.createRoom("Plans");
   const founder = (await bob.findAccount("alice")) ?? "";

@@ -47,6 +47,7 @@ test.describe("with a custom salt", () => {
       await pick(owner, "Close");
       await guest.page.evaluate((link) => location.assign(link), link);
       await expect(guest.at("dialog [name=account]")).toHaveValue(await addressOf(owner));
+      await guest.shows("dialog[open] .profile strong", ["alice", "bob"][index]);
       await pick(guest, "Send request");
       await expect(guest.at("dialog[open]")).toHaveCount(0);
     }

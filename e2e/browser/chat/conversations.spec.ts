@@ -38,7 +38,7 @@ test.describe("with TLS", () => {
     await actOn(alice, "hello bob", "Delete", "Delete");
     await actOn(alice, "hello alice", "Delete", "Delete");
     for (const tab of [alice, bob]) {
-      await expect(tab.at(".text")).toHaveText(Array(2).fill("This message was deleted."));
+      await expect(tab.at(".text")).toHaveCount(0);
       await expect(tab.at("#conversations")).not.toContainText("hello");
     }
 

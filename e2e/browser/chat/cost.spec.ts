@@ -123,6 +123,7 @@ function view(text: string, reactionCount = 2) {
   const chat = {
     me: "me",
     waiting: [],
+    isFileStranded: new Map(),
     author: (account: string) => account,
     people: { subject: (id: string) => ({ id, name: id }), aliases: () => ["al"], profile() {} },
     thread: () => ({ snapshot: { pins: [] }, expanded: new Set(), timeline: { lookUp: () => item } }),

@@ -293,7 +293,7 @@ test("an owner invites, shares and revokes a link, removes a reaction and announ
   await carol.shows("#suggestions li", "bob");
   await carol.at("textarea").clear();
   await bob.leaveRoom(room);
-  await carol.shows(".membership", "bob left");
+  await carol.shows(".membership", "bob is no longer a member");
   for (const tab of [alice, carol]) await tab.shows(".reactions", "buy my coins");
   await actOn(alice, "welcome", "Remove a reaction", "bob: buy my coins");
   for (const tab of [alice, carol]) await expect(tab.at(".reactions button")).toHaveCount(0);

@@ -1,4 +1,5 @@
-import { expect, test } from "../support/fixtures.ts";
+import { test } from "../sdk/steps.ts";
+import { expect } from "../support/fixtures.ts";
 import type { Tab } from "../support/tab.ts";
 import { logOut, register } from "./steps.ts";
 
@@ -10,9 +11,9 @@ async function bothAreReady(tab: Tab): Promise<void> {
   await expect(tab.at(".attach")).toHaveCount(2);
 }
 
-test.use({ clusterOptions: { config: "[rooms]\ninvitations_need_consent = true\n" } });
+test.use({ clusterOptions: { config: "[rooms]\ninvitations_need_consent = true\n[directory]\nenabled = true\n" } });
 
-test("a first visit shows two users, receipts and frames, also across a restart", async ({ open, cluster }) => {
+test("a first visit shows two users, receipts and frames, also across a restart", async ({ open, cluster, logIn }) => {
   const tab = await open("chat");
   await bothAreReady(tab);
   await tab.enter(null, "hello");
@@ -55,6 +56,9 @@ test("a first visit shows two users, receipts and frames, also across a restart"
   await tab.shows(`${BOB} .theirs .text`, "only for us");
   expect(await tab.text("#frames")).toContain('"dataBinary"');
   expect(await tab.text("#frames")).not.toContain("only for us");
+
+  const dave = await logIn("dave");
+  await expect.poll(() => dave.searchPeople()).toEqual({ people: [] });
 
   await tab.click("#to-login", "Log in");
   await register(tab, "carol");

@@ -287,7 +287,7 @@ async function handleReport(admin: Tab, reporter: Tab, author: Tab): Promise<voi
   await admin.shows("blockquote", "Cheap watches for sale!");
   await look(admin, "reports");
   await confirmInConsole(admin, "Delete message");
-  await receives(reporter, "This message was deleted.");
+  await expect(message(reporter, "Cheap watches")).toHaveCount(0);
   await confirmInConsole(admin, "Resolve");
   await admin.shows("#page", "There are no open reports.");
 }

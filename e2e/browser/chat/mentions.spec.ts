@@ -7,6 +7,7 @@ import {
   actOn,
   addressOf,
   choose,
+  hasReceipt,
   LOGIN,
   logIn as logInTab,
   message,
@@ -85,6 +86,47 @@ test("a mention outlasts later messages, on a new device too, and a chat is mark
   for (const tab of [laptop, phone]) await expect(tab.at(".badge")).toHaveCount(0);
   await laptop.page.keyboard.press("Alt+ArrowDown");
   await laptop.shows("#peer", "Notes to self");
+});
+
+test("a mention stays until it has been in view, and a link waits for the connection", async ({ open, logIn }) => {
+  const [[alice], bob] = await Promise.all([users(open, ["alice"]), logIn("bob")]);
+  const [room, me] = [await bob.createRoom("the team"), await addressOf(alice)];
+  await bob.addMember(room, me);
+  const mention = (text: string) => bob.send({ room }, { text, mentions: [me] });
+  const talk = () => Promise.all(numbered(30).map((text) => bob.send({ room }, text)));
+  await mention("the older one");
+  await talk();
+  await mention("the newer one");
+  await alice.shows("#conversations .preview", "the newer one");
+  await press(alice, "Mentions");
+  await alice.click(".choices button", "the newer one");
+  await isShown(alice, "the newer one");
+  await say(alice, "done");
+  await hasReceipt(alice, "done", "Sent");
+  await alice.shows(".to-mention", "Mentions: 1");
+  await expect(alice.at(".at")).toHaveAttribute("aria-label", "Mentions: 2");
+  await press(alice, "Mentions: 1");
+  await isShown(alice, "the older one");
+  await expect(alice.at(".at")).toHaveCount(0);
+
+  await choose(alice, "Notes to self");
+  alice.expectedProblems.push(/net::ERR_INTERNET_DISCONNECTED/);
+  await alice.page.context().setOffline(true);
+  await alice.shows("#connection", "Reconnecting");
+  await mention("dismissed unseen");
+  await talk();
+  const { mid } = await bob.send({ room }, "the linked one");
+  await alice.page.evaluate((hash) => location.assign(hash), `#room=${room}&mid=${mid}`);
+  await alice.shows("#toast", "The message appears once you are online.");
+  expect(alice.page.url()).toContain(`&mid=${mid}`);
+  await alice.page.context().setOffline(false);
+  await expect(message(alice, "the linked one").locator(".bubble")).toBeFocused();
+  expect(alice.page.url()).not.toContain("&mid=");
+
+  await openDetails(alice);
+  await press(alice, "Mark as read");
+  await expect(alice.at(".at, .badge")).toHaveCount(0);
+  await expect.poll(async () => (await bob.receipts({ room })).get(me)).toBe(mid);
 });
 
 test("an edit mentions a member, and the writer learns what reaches nobody", async ({ open, logIn }) => {

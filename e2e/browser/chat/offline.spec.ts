@@ -37,6 +37,9 @@ test("without a server, a reload shows the chats, and sends what was queued once
   await alice.shows("#conversations .preview", "You: fine");
   await say(alice, "before the reload");
   await hasReceipt(alice, "before the reload", "Sending");
+  // The Up key does not pass over an unsent message.
+  await alice.at("textarea").press("ArrowUp");
+  await expect(alice.at("textarea")).toHaveValue("");
   alice.page.on("dialog", (dialog) => dialog.accept());
 
   await alice.goto("chat");

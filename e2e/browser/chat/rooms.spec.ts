@@ -77,8 +77,9 @@ test("an owner hides history, deletes messages, mutes, closes, renames and bans"
   await choose(bob, "the team");
   await press(alice, "Close details");
   await say(bob, "spam");
+  await expect(bob.at("[data-state=sent] .text")).toHaveText(["spam"]);
   await actOn(alice, "spam", "Delete", "Delete");
-  await expect(bob.at(".text")).toHaveText(["This message was deleted."]);
+  await expect(bob.at(".text")).toHaveCount(0);
 
   await manageBob(alice, "Mute for 1 hour");
   await bob.shows(".restriction", "You are muted until");

@@ -117,6 +117,11 @@ test("an unsent message of a day ago waits for a retry, and a new password keeps
   await alice.page.getByLabel("Current password").fill("secret");
   await alice.enter("[autocomplete=new-password]", "another");
   await expect(alice.at("dialog [type=password]")).toHaveCount(0);
+  await alice.shows("#toast", "Your password was changed.");
+  await pick(alice, "Name and picture");
+  await alice.enter("dialog [name=name]", "   ");
+  await expect(alice.at("dialog [name=name]:invalid")).toHaveValue("");
+  await pick(alice, "Cancel");
   await pick(alice, "Close");
   await choose(alice, "Notes to self");
   await cluster.kill();

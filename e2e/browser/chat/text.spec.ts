@@ -58,21 +58,6 @@ test("a search result shows the name of a file", async () => {
   expect(around({ attachment }, "xlsx q3")).toEqual([attachment.name]);
 });
 
-test("the read position passes an edit's mention only once that has been in view", async () => {
-  const { readPosition } = await import(new URL("thread/read_position.ts", directory).href);
-  const summary = (readMid: number, newest: number) => ({
-    readMid,
-    preview: { mid: newest },
-    unseenMentions: [{ mid: 1, readMid: 4 }],
-  });
-  const items = [1, 2, 3, 5, 0].map((mid) => ({ mid }));
-  expect(readPosition(summary(2, 5), 5, new Set(), items)).toBe(3);
-  expect(readPosition(summary(2, 5), 5, new Set([4]), items)).toBe(5);
-  expect(readPosition(summary(3, 3), 1, new Set([4]), items)).toBe(4);
-  // The edit's position would also cover message 3.
-  expect(readPosition(summary(2, 3), 1, new Set([4]), items)).toBe(1);
-});
-
 test("links end where their sentence goes on, and only paired markers format", () => {
   for (const expected of [
     "请看‹link https://example.com/a›，很不错。",

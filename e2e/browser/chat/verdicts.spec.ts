@@ -87,5 +87,5 @@ test("the page shows a hook's replacement and refusal, and a lost network at onc
   await alice.shows(".text", "Deleting…");
   await alice.page.context().setOffline(false);
   await alice.shows("#connection", "Online");
-  await alice.shows(".text", "This message was deleted.");
+  await expect(alice.at("[data-state=erased], [data-state=sent]")).toHaveCount(0);
 });

@@ -171,8 +171,13 @@ function showMessenger(chat, name) {
     const timeoutMs = client.state === "online" ? undefined : 1;
     const [saved, credential] = [savedSignOn(name), currentLogin()?.credential];
     const ended = saved && credential ? { credentials: { credential }, logoutHint: saved.logoutHint } : undefined;
-    const { providerUrl } = await messenger.logout({ discardUnsent: true, keepKeys: true, timeoutMs, signOn: ended });
+    const options = { discardUnsent: true, keepKeys: true, timeoutMs, signOn: ended };
+    const { providerUrl, deviceRemoved } = await messenger.logout(options);
     if (providerUrl) location.assign(providerUrl);
+    else if (!deviceRemoved && !saved)
+      toast(
+        t`You are logged out. The server has not confirmed it, so remove this device in the settings on another one.`,
+      );
     else if (saved) toast(t`You are logged out here. On a shared computer, log out at your provider too.`);
   }
 

@@ -298,7 +298,8 @@ export class Chat {
   /** Waits for a change to contacts or rooms, and then for the list that shows it. @template T @param {Promise<T>} change */
   async apply(change) {
     const result = await change;
-    await this.client.syncConversations();
+    // The change has succeeded, so the user must not repeat it. The client retries the sync.
+    await this.client.syncConversations().catch(() => {});
     return result;
   }
 

@@ -7,7 +7,7 @@ import { attempt } from "./shared/errors.js";
 import { excerpt } from "./shared/format.js";
 import { t } from "./shared/i18n.js";
 import { listView } from "./conversations/list_view.js";
-import { clearHash, hashOf, parameter, select, selected } from "./shared/navigation.js";
+import { clearHash, hashOf, keepTarget, parameter, select, selected } from "./shared/navigation.js";
 import { loaded, panels, privateForms, search } from "./on_demand.js";
 import { hasPush } from "./account/push.js";
 import { isMeantAsAddress, isNetworkId } from "@timcluster/client";
@@ -77,7 +77,7 @@ export function messengerView(chat, login, signal, network) {
     if (conversation && by && by !== chat.me) {
       const isMine = conversation.account === chat.me;
       if (!isMine) toast(t`This link leads to a chat between other people.`);
-      return location.replace(isMine ? `${hashOf({ account: by })}&mid=${mid}` : "#");
+      return location.replace(isMine ? hashOf({ account: by }, mid) : "#");
     }
     if (conversation && isPrivate(conversation) && !chat.private) {
       draw();
@@ -91,7 +91,8 @@ export function messengerView(chat, login, signal, network) {
     }
     open?.view.close();
     chat.messenger.watch(conversation);
-    open = conversation && { conversation, mid, view: new ThreadView(chat, conversation, { mid }) };
+    const onWaiting = (/** @type {number | undefined} */ target) => conversation && keepTarget(conversation, target);
+    open = conversation && { conversation, mid, view: new ThreadView(chat, conversation, { mid, onWaiting }) };
     details?.show(undefined);
     if (open) byId("conversation").append(open.view.node);
     draw();

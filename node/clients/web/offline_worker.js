@@ -25,7 +25,8 @@ async function install() {
   const cache = await caches.open(cacheName);
   await cache.addAll([...digests].map(([url, integrity]) => new Request(url, { integrity })));
   // Only a branded page has one.
-  await cache.add(logo).catch(() => {});
+  const html = await (await cache.match(page.href, { ignoreVary: true }))?.text();
+  if (html?.includes('"chat/logo"')) await cache.add(logo).catch(() => {});
   await scope.skipWaiting();
 }
 

@@ -84,7 +84,7 @@ impl Body {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tim_wire::extension::message::{EDIT, ENCRYPTED_PLACEHOLDER, INCOMPLETE};
+    use tim_wire::extension::message::{EDIT, ENCRYPTED_PLACEHOLDER, FORWARDED, INCOMPLETE};
 
     fn message(od_type: i8, text: &str, extend: &[(&str, &str)]) -> TimMessage {
         let extend = extend.iter().map(|(key, value)| ((*key).into(), (*value).into()));
@@ -100,10 +100,11 @@ mod tests {
     }
 
     #[test]
-    fn edit_replaces_content_and_keeps_reserved_keys_but_the_incomplete_mark() {
+    fn edit_replaces_content_and_keeps_reserved_keys_but_the_marks_of_the_old_text() {
+        let keys = [(REPLY_TO, "3"), (INCOMPLETE, "1"), (FORWARDED, "1"), ("old", "1")];
         let original = TimMessage {
             data_binary: Some("old".into()),
-            ..message(NORMAL, "old", &[(REPLY_TO, "3"), (INCOMPLETE, "1"), ("old", "1")])
+            ..message(NORMAL, "old", &keys)
         };
         let edit = message(EDIT, "new", &[(REPLY_TO, "4"), (ATTACHMENT, "a"), ("new", "1")]);
         let expected = message(NORMAL, "new", &[(REPLY_TO, "3"), ("new", "1")]);

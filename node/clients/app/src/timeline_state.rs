@@ -485,6 +485,7 @@ fn edit(item: &mut Item, new: Item) {
     item.edited_at = Some(new.timestamp);
     item.protection = new.protection;
     item.is_incomplete = false;
+    item.is_forwarded = false;
 }
 
 /// A removed reaction stays with an empty text, so that an older one cannot return.

@@ -338,13 +338,23 @@ export class Calls {
       const message = await client.send(to, content);
       if (resources) resources.mid = message.mid;
       this.#emit("sent", message);
-    } else if (signal.type !== "record") await client.sendApplicationMessage(to, content);
-    else if (resources?.mid !== undefined) {
+    } else if (signal.type !== "record") {
+      await client.sendApplicationMessage(to, content);
+      const isResponse = signal.type === "accept" || (signal.type === "end" && signal.reason === "declined");
+      if (isResponse && resources?.mid !== undefined) this.#markRead(account, resources.mid);
+    } else if (resources?.mid !== undefined) {
       // The user may have deleted the message. The call goes on without a record.
       const edit = await client.edit(to, resources.mid, content).catch(() => undefined);
       if (edit && signal.outcome !== "answered") this.#recovery.forget(signal.id);
       if (edit) this.#emit("edited", edit);
     }
+  }
+
+  /** An answered or declined call is not unread. The position would also cover earlier news, so it waits for those. */
+  #markRead(account: string, mid: number): void {
+    const entry = this.#client.conversations.find(({ conversation }) => conversation.account === account);
+    const isOnlyNews = entry?.unread === 1 && entry.preview?.mid === mid && !entry.mentions && !entry.markedUnread;
+    if (isOnlyNews) this.#client.markRead({ account }, mid).catch(() => {});
   }
 
   #fail(call: CallData, error: unknown): void {

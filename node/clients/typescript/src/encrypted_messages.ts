@@ -81,8 +81,9 @@ export class EncryptedMessages {
         }
       }
       // History keeps only an edit's ciphertext, so it repeats the fields that an edit cannot change.
-      const { replyTo, attachment, mentions, forwarded, burnable } =
-        odType === OdType.Edit ? ((await original()) ?? {}) : content;
+      const isEdit = odType === OdType.Edit;
+      const { replyTo, attachment, mentions, burnable } = isEdit ? ((await original()) ?? {}) : content;
+      const forwarded = isEdit ? undefined : content.forwarded;
       const whole = { ...content, replyTo, attachment, mentions, forwarded, burnable };
       return sendEncrypted(this.#device, to, { ...outgoing, content: whole }, submit).catch((error) => {
         // An account that may not send can still remove its reaction, without encryption.

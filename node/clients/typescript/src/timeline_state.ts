@@ -128,7 +128,7 @@ export class TimelineState<Extra extends object = object> {
       // Nothing authenticates a plain attachment.
       if (encrypted && !item.attachment?.key) item.attachment = undefined;
       Object.assign(item, { text, data, extend, editedAt, editedAtNs, encrypted, unreadable, incomplete: undefined });
-      item.addedMentions = edit.addedMentions;
+      Object.assign(item, { addedMentions: edit.addedMentions, forwarded: undefined });
     });
   }
 

@@ -50,6 +50,32 @@ test("media signals are bound to their call, direction and number", async () => 
   await assert.rejects(decrypt(await deriveKey(own, peerKey, "other"), true, number, data));
 });
 
+test("a declined call is marked as read, unless that would cover other news", async () => {
+  const conversation = { account: "bob" };
+  for (const [news, expected] of [
+    [{}, [7]],
+    [{ unread: 2 }, []],
+    [{ mentions: 1 }, []],
+    [{ markedUnread: true }, []],
+    [{ preview: { mid: 8 } }, []],
+  ]) {
+    const marked = [];
+    const calls = new Calls({
+      account: "me",
+      conversations: [{ conversation, unread: 1, mentions: 0, preview: { mid: 7 }, ...news }],
+      on: () => () => {},
+      isEncrypted: async () => false,
+      sendApplicationMessage: async () => {},
+      markRead: async (_conversation, mid) => marked.push(mid),
+    });
+    await calls.receive({ ...toContent(valid[0].signal), conversation, from: "bob", mid: 7, timestamp: Date.now() });
+    calls.hangUp();
+    await new Promise(setImmediate);
+    calls.close();
+    assert.deepEqual(marked, expected, JSON.stringify(news));
+  }
+});
+
 test("only an authentic invitation that is fresh by the server's clock rings", async () => {
   const timestamp = Date.now() - 3_600_000;
   const invitation = { ...toContent(valid[0].signal), conversation: { account: "bob" }, from: "bob", timestamp };

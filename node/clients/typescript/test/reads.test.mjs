@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { memoryStorage } from "../dist/app/index.js";
+import { memoryStorage, readPosition } from "../dist/app/index.js";
 import { Accuracy, afterMessage, ConversationList } from "../dist/conversation_list.js";
 import { isOp, open, requests, tick, until, wire } from "./fake_app.mjs";
 
@@ -77,4 +77,22 @@ test("a room that is watched before joining gets its receipts", async (context) 
   assert.equal(requests(sent, "receipts").length, 2);
   await respond("receipts", { receipts: [{ account: "bob", mid: 1 }] }, 1);
   await until(timeline, ({ receipts }) => receipts.bob === 1);
+});
+
+test("the read position passes a mention only once that has been in view", () => {
+  const items = [1, 2, 3, 5, 0].map((mid) => ({ mid }));
+  const position = (unseenMentions, [readMid, newest], mid, mentions, loaded = items) =>
+    readPosition({ readMid, preview: { mid: newest }, unseenMentions }, { mid, mentions: new Set(mentions) }, loaded);
+  const two = [2, 5].map((mid) => ({ mid, readMid: mid }));
+  assert.equal(position(two, [0, 5], 5, [5]), 1);
+  assert.equal(position(two, [0, 5], 5, [5], [{ mid: 5 }]), 0);
+  assert.equal(position(two, [0, 5], 3, [2]), 3);
+  assert.equal(position(two, [0, 5], 5, [2, 5]), 5);
+
+  const edited = [{ mid: 1, readMid: 4 }];
+  assert.equal(position(edited, [2, 5], 5, []), 3);
+  assert.equal(position(edited, [2, 5], 5, [4]), 5);
+  assert.equal(position(edited, [3, 3], 1, [4]), 4);
+  // The edit's position would also cover message 3.
+  assert.equal(position(edited, [2, 3], 1, [4]), 1);
 });

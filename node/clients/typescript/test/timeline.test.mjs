@@ -70,3 +70,11 @@ test("a reaction of an unlisted account outdates the counts, and the others appl
   timeline.erase(5);
   assert.equal(timeline.find(5).moreReactions, undefined);
 });
+
+test("an edit ends the mark of a forwarded message", () => {
+  const timeline = new TimelineState();
+  timeline.add(message({ mid: 1, id: "1", from: "bob", text: "theirs", forwarded: true }));
+  assert.equal(timeline.find(1).forwarded, true);
+  timeline.edit(stamped({ mid: 1, from: "bob", text: "mine", timestamp: "1000000" }));
+  assert.deepEqual([timeline.find(1).text, timeline.find(1).forwarded], ["mine", undefined]);
+});

@@ -1,7 +1,7 @@
 // Changing the password.
 
 import { showForm } from "../shared/form_dialog.js";
-import { element } from "../shared/dom.js";
+import { element, toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { lastingLogin, savedSignOn } from "../shared/storage.js";
 import { stayLoggedIn } from "./session.js";
@@ -25,6 +25,7 @@ export function changePassword(client, name, reason = t`Your other sessions end.
       await client.changePassword(value("old"), value("new"));
       // The change has revoked this device's credential too. If it gets no new one, the next reload asks for the password.
       if (lastingLogin.get()?.name === name) await stayLoggedIn(client, name).catch(() => {});
+      toast(t`Your password was changed.`);
     },
   );
 }

@@ -4,6 +4,7 @@ import { button, byId, element, find, input, onSubmit, setText, template, toast,
 import { attempt, describe } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
 import { clearHash, parameter } from "../shared/navigation.js";
+import { passwordSwitch } from "../shared/password_switch.js";
 import { Code, register, requestToken, TimError } from "@timcluster/client";
 import { about, labelOf, providers, socketUrl, tenant } from "../shared/server.js";
 import { lastingLogin, lastName, session } from "../shared/storage.js";
@@ -69,7 +70,7 @@ function offerSignOn(form, error) {
     };
     return button(t`Log in with ${labelOf(provider)}`, begin, { className: "sign-on primary" });
   });
-  const parts = form.querySelectorAll(":is(label:not(.switch), .buttons, #forgotten):not([hidden])");
+  const parts = form.querySelectorAll(":is(label:not(.switch), .reveal, .buttons, #forgotten):not([hidden])");
   for (const part of parts) part.toggleAttribute("hidden", true);
   const showPassword = () => {
     for (const part of parts) part.removeAttribute("hidden");
@@ -92,6 +93,7 @@ export function loginView(problem, done, resume) {
   const form = template("login");
   byId("view").replaceChildren(form);
   const [name, password, error] = [input("name"), input("password"), find(form, ".error", HTMLElement)];
+  password.parentElement?.after(passwordSwitch(password));
   const [code, toRegister] = [input("code"), byId("register")];
   toRegister.hidden = !(about.registration || about.invitationCode);
   const plaintext = t`Without HTTPS, this browser stores your chats unencrypted.`;

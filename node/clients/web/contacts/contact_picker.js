@@ -109,7 +109,8 @@ export function contactPicker(chat, room) {
     for (const account of added) present.add(account);
     draw();
     if (added.length > 0) {
-      const members = await chat.apply(client.members(target));
+      // Without the list, the page cannot tell who was only invited.
+      const members = await chat.apply(client.members(target)).catch(() => added);
       if (added.some((account) => !members.includes(account)))
         toast(t`Invitation sent. They become a member once they accept it.`);
     }

@@ -90,7 +90,11 @@ function foundRooms(chat, choose) {
 
 /** Joins a room or asks to, and shows it to a member. @type {(chat: Chat, room: string, show: typeof select, text?: string) => Promise<void>} */
 export async function enterRoom(chat, room, show, text) {
-  if (!isMember(chat, room)) await chat.apply(chat.client.joinRoom(room, text));
+  if (!isMember(chat, room)) {
+    await chat.client.joinRoom(room, text);
+    // Only the list tells a join from a request.
+    await chat.client.syncConversations();
+  }
   if (isMember(chat, room)) show({ room });
   else toast(t`Request sent. The room appears once a manager accepts it.`);
 }

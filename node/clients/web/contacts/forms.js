@@ -1,7 +1,7 @@
 // The forms that start a conversation or add a member.
 
 import { showForm } from "../shared/form_dialog.js";
-import { element, find, setText } from "../shared/dom.js";
+import { drawAvatar, element, find, setText } from "../shared/dom.js";
 import { prepareDevice } from "../encryption/encryption_forms.js";
 import { attempt } from "../shared/errors.js";
 import { t } from "../shared/i18n.js";
@@ -52,6 +52,34 @@ async function showSearchForm(chat, form, submit) {
 }
 
 /**
+ * Returns the name and picture of the account that an invitation link names. It stays hidden if the server has none.
+ * @param {Chat} chat
+ * @param {string} account
+ */
+function inviterView({ client, people, watchers }, account) {
+  const [avatar, name] = [element("span"), element("strong", { dir: "auto" })];
+  const node = element("div", { className: "profile", hidden: true }, avatar, name);
+  function draw() {
+    if (!node.isConnected) return void watchers.delete(draw);
+    // The name must not vouch for another account that the user has typed.
+    node.hidden = find(node.closest("form") ?? node, "input", HTMLInputElement).value !== account;
+    drawAvatar(avatar, people.subject(account));
+    setText(name, people.name(account));
+  }
+  // A link can hold any text, which would fail the shared request for other profiles.
+  client.profiles([account]).then(
+    (found) => {
+      if (!found.has(account)) return;
+      watchers.add(draw);
+      node.closest("form")?.addEventListener("input", draw);
+      draw();
+    },
+    () => {},
+  );
+  return node;
+}
+
+/**
  * @param {Chat} chat
  * @param {boolean} hasNetwork
  */
@@ -74,7 +102,9 @@ export function forms(chat, hasNetwork) {
     /** @param {string} [address] @param {string} [fingerprint] From an invitation link. A device with keys verifies the account with it. */
     addFriend(address = "", fingerprint = "") {
       const fields = [{ ...accountField, value: address }, ...(chat.isAddress ? [] : [textField])];
-      const form = { title: t`Add a friend`, label: t`Send request`, fields, context: "friend" };
+      // Another cluster shows a profile only to friends.
+      const content = address && !isMeantAsAddress(address) ? [inviterView(chat, address)] : [];
+      const form = { title: t`Add a friend`, label: t`Send request`, fields, content, context: "friend" };
       showSearchForm(chat, form, async (value, show) => {
         const remote = hasNetwork && isMeantAsAddress(value("account")) ? readAddress(value("account")) : undefined;
         // The address's session takes over.

@@ -213,7 +213,7 @@ export class DetailsView {
   }
 
   /** @param {ConversationSummary} summary @returns {Action[]} */
-  #listActions({ key, conversation, preview }) {
+  #listActions({ key, conversation, preview, unread, unseenMentions = [] }) {
     const { client, messenger, isAddress } = this.#chat;
     const hide = this.#action(t`Hide chat`, () => client.hide(conversation).then(() => deselect(conversation)), {
       done: t`The chat is hidden until its next message.`,
@@ -226,8 +226,17 @@ export class DetailsView {
       addEventListener("hashchange", mark, { once: true });
       select();
     };
-    const unread = isAddress ? [] : [{ label: t`Mark as unread`, run: markUnread }];
-    return key ? [...unread, hide, ...(preview ? [clear] : [])] : [];
+    const markRead = () => {
+      // An unsent preview has no `mid`.
+      const newest = preview?.mid || this.#chat.thread(conversation).newest;
+      const end = Math.max(newest, ...unseenMentions.map(({ readMid }) => readMid));
+      return attempt(messenger.timeline(conversation).markRead(end));
+    };
+    const marks = [
+      ...(unread > 0 || unseenMentions.length > 0 ? [{ label: t`Mark as read`, run: markRead }] : []),
+      ...(isAddress ? [] : [{ label: t`Mark as unread`, run: markUnread }]),
+    ];
+    return key ? [...marks, hide, ...(preview ? [clear] : [])] : [];
   }
 
   /** @param {string} account @param {ConversationSummary} summary @returns {Action[]} */

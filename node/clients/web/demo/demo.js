@@ -42,6 +42,21 @@ const keyStore = {
 /** Elsewhere, merely opening the page must not register accounts. */
 const LOOPBACK = ["localhost", "127.0.0.1", "[::1]"];
 
+/**
+ * The accounts outlast the visit, so they get a name only if it stays out of the people directory.
+ * @param {Chat["client"]} client
+ * @param {string} [nickName]
+ */
+async function nameAccount(client, nickName) {
+  try {
+    await client.setUnlisted(true);
+  } catch (error) {
+    if (error instanceof TimError && error.kind === "rejected" && !error.temporary) return;
+    throw error;
+  }
+  await client.updateProfile({ nickName });
+}
+
 /** One user's half of the demo. Until `attach`, it has a composer that is not connected to a client. */
 class Pane {
   state = element("p", { className: "state", role: "status" }, t`connects when you write`);
@@ -156,7 +171,7 @@ export async function demoView(signal) {
     await logIn({ names, password });
     // The second friend request accepts the first.
     for (const [index, { client }] of chats.entries()) {
-      await client.updateProfile({ nickName: panes[index]?.name });
+      await nameAccount(client, panes[index]?.name);
       await client.addFriend(chats[1 - index]?.me ?? "");
     }
     demoAccounts.set({ names, password });

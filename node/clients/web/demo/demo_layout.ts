@@ -24,7 +24,7 @@ export function demoLayout(): HTMLElement {
   return element(
     "div",
     { id: "demo" },
-    element("p", {}, t`Two temporary accounts, each with its own connection. Write as either one.`),
+    element("p", {}, t`Two demo accounts, each with its own connection. Write as either one.`),
     element("div", { id: "demo-users" }),
     element("p", { id: "demo-encrypt", hidden: true }, encrypt),
     section(t`Stop a node while you write`, howToStopANode()),

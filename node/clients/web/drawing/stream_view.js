@@ -50,6 +50,10 @@ export function streamView(client) {
     drawStroke(canvas, decodePoints(data));
     canvas.ariaDescription = t`Strokes received: ${++strokes}`;
   });
+  client.on("state", (event) => {
+    // What is drawn meanwhile reaches nobody, and the stream may have ended afterwards.
+    if (own || watched) setText(state, event.state === "online" ? "" : t`You are offline.`);
+  });
   byId("stream-create").addEventListener("click", () => create().catch(report));
   onSubmit(byId("stream-subscribe"), () => watch(input("stream-watched").value.trim()).catch(report));
   onSubmit(byId("stream-push"), () => {

@@ -5,6 +5,7 @@ import { button, element, onSubmit, setText } from "./dom.js";
 import { describe } from "./errors.js";
 import { t } from "./i18n.js";
 import { select } from "./navigation.js";
+import { passwordSwitch } from "./password_switch.js";
 
 /**
  * @typedef {object} Field
@@ -27,6 +28,8 @@ import { select } from "./navigation.js";
  * @returns {Promise<boolean>} Whether it was submitted, once it has closed.
  */
 export function showForm({ title, label, fields, content = [], below = [], context, danger }, submit) {
+  /** @type {HTMLInputElement[]} */
+  const requiredTexts = [];
   const labels = fields.flatMap(
     ({ name, label, value = "", optional, checkbox, required = false, password, maxLength = 400, file }) => {
       if (checkbox) {
@@ -35,6 +38,8 @@ export function showForm({ title, label, fields, content = [], below = [], conte
       const properties = { name, value, required: !optional, maxLength, autocapitalize: "none", spellcheck: false };
       const field = element("input", properties);
       if (password) Object.assign(field, { type: "password", autocomplete: password });
+      else if (!optional) requiredTexts.push(field);
+      if (password === "new-password") return [element("label", {}, label, field), passwordSwitch(field)];
       if (!file) return element("label", {}, label, field);
       const picker = element("input", { type: "file" });
       picker.addEventListener("change", async () => {
@@ -57,6 +62,9 @@ export function showForm({ title, label, fields, content = [], below = [], conte
   const dialog = showDialog("", title, form);
   onSubmit(form, async () => {
     if (form.ariaBusy) return;
+    // To the browser, spaces and invisible characters fill a required field.
+    const blank = requiredTexts.find(({ value }) => /^[\s\p{DI}]*$/u.test(value));
+    if (blank) return Object.assign(blank, { value: "" }).reportValidity();
     const values = new FormData(form);
     form.ariaBusy = "true";
     setText(error, "");

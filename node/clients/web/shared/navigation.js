@@ -5,9 +5,11 @@
 /** @param {"account" | "room" | "mid" | "by" | "add" | "join" | "link" | "key" | "private" | "code"} name */
 export const parameter = (name) => new URLSearchParams(location.hash.slice(1)).get(name) || undefined;
 
-/** @param {Conversation} conversation */
-export const hashOf = ({ account, room = "" }) =>
-  account === undefined ? `#room=${encodeURIComponent(room)}` : `#account=${encodeURIComponent(account)}`;
+/** @param {Conversation} conversation @param {number} [mid] The message to show. */
+export function hashOf({ account, room = "" }, mid) {
+  const hash = account === undefined ? `#room=${encodeURIComponent(room)}` : `#account=${encodeURIComponent(account)}`;
+  return mid ? `${hash}&mid=${mid}` : hash;
+}
 
 /** @returns {Conversation | undefined} */
 export function selected() {
@@ -21,7 +23,7 @@ export function selected() {
  * @param {number} [mid] The message to show.
  */
 export function select(conversation, mid) {
-  location.hash = conversation ? hashOf(conversation) + (mid ? `&mid=${mid}` : "") : "";
+  location.hash = conversation ? hashOf(conversation, mid) : "";
 }
 
 /**
@@ -30,12 +32,20 @@ export function select(conversation, mid) {
  */
 export function messageLink(conversation, mid, me) {
   const by = conversation.account === undefined ? "" : `&by=${encodeURIComponent(me)}`;
-  return new URL(`${hashOf(conversation)}&mid=${mid}${by}`, location.href).href;
+  return new URL(`${hashOf(conversation, mid)}${by}`, location.href).href;
 }
+
+/** @param {Conversation} conversation */
+const isSelected = (conversation) => location.hash.split("&")[0] === hashOf(conversation);
 
 /** Returns to the list, unless the user has opened another conversation. @param {Conversation} conversation */
 export function deselect(conversation) {
-  if (location.hash === hashOf(conversation)) select();
+  if (isSelected(conversation)) select();
+}
+
+/** Sets the message that a reload shows, without a history entry or an event. @param {Conversation} conversation @param {number} [mid] */
+export function keepTarget(conversation, mid) {
+  if (isSelected(conversation)) history.replaceState(null, "", hashOf(conversation, mid));
 }
 
 /** Removes the location without a history entry or an event. */

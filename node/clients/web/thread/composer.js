@@ -154,6 +154,14 @@ export function composer(root, chat, conversation, sent) {
     chat.changed();
   }
 
+  /** Returns the user's last message, unless it is unsent or not loaded. An earlier one is never meant. */
+  function lastEditable() {
+    const last = thread.items.findLast(
+      (item) => isOwnMessage(item, chat.me) && item.state !== "erased" && !item.change,
+    );
+    return last?.state === "sent" && !last.unreadable && !thread.snapshot.hasNewer ? last : undefined;
+  }
+
   async function record() {
     const { recordVoice } = await loaded(import("../media/voice_recorder.js"));
     await recordVoice(voice, (file, media) => send(undefined, file, media));
@@ -206,10 +214,10 @@ export function composer(root, chat, conversation, sent) {
   field.addEventListener("keydown", (event) => {
     if (isComposing(event)) return;
     if (names?.handle(event)) return event.preventDefault();
-    const last = thread.items.findLast((item) => isOwnMessage(item, chat.me) && item.state === "sent");
+    const last = event.key === "ArrowUp" && !field.value && lastEditable();
     if (isSendKey(event)) form.requestSubmit();
     else if (event.key === "Escape" && !context.hidden) cancel();
-    else if (event.key === "ArrowUp" && !field.value && last) compose("edit", last);
+    else if (last) compose("edit", last);
     else return;
     event.preventDefault();
   });

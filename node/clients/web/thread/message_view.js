@@ -148,7 +148,8 @@ export function membershipView(chat, { from, state }) {
   const node = element("li", { className: "membership" });
   const update = () => {
     const name = chat.people.name(from);
-    setText(node, state === "joined" ? t`${name} joined` : t`${name} left`);
+    // The server does not tell other members whether one has left, or was removed or banned.
+    setText(node, state === "joined" ? t`${name} joined` : t`${name} is no longer a member`);
   };
   return { node, update };
 }
@@ -156,8 +157,9 @@ export function membershipView(chat, { from, state }) {
 /** @type {(host: Host, item: Item, target: HTMLElement) => void} */
 function drawQuote({ chat, conversation, jumpTo }, { replyTo }, target) {
   const original = replyTo ? chat.thread(conversation).timeline.lookUp(replyTo) : undefined;
-  const name = original ? chat.author(original.from, original.backend) : t`Reply`;
-  const absent = original ? t`Deleted message` : original === null ? "…" : t`Unavailable message`;
+  const name = original?.state === "sent" ? chat.author(original.from, original.backend) : t`Reply`;
+  // After a reload, a deleted message cannot be told from a hidden or expired one.
+  const absent = original === null ? "…" : t`Deleted or unavailable message`;
   const text = original?.state === "sent" ? excerpt(original) : absent;
   render(target, replyTo && [name, text], () => {
     if (!replyTo) return [];

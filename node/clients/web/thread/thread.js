@@ -1,6 +1,6 @@
 // A conversation's timeline, with what only the page knows of it: joins and leaves, and the reading position. No DOM.
 
-import { isLocal, keyOf } from "../conversations/summaries.js";
+import { isLocal, isPrivate, keyOf } from "../conversations/summaries.js";
 import { isOwnMessage } from "@timcluster/client";
 
 /** @import { Chat } from "../chat.js" */
@@ -34,6 +34,9 @@ let markerCount = 0;
 const looksSame = (one, other) =>
   Object.entries(one).every(([name, value]) => name.startsWith("draft") || Reflect.get(other ?? {}, name) === value);
 
+/** @param {number} rewinds */
+const nothingSeen = (rewinds) => ({ rewinds, mid: 0, mentions: /** @type {Set<number>} */ (new Set()) });
+
 export class Thread {
   /** A room's members, if it is small enough to follow them. @type {readonly string[] | undefined} */
   members;
@@ -41,6 +44,7 @@ export class Thread {
   position;
   /** The `mid`s of the long messages that the user has expanded. @type {Set<number>} */
   expanded = new Set();
+  #seen = nothingSeen(0);
   /** @type {Marker[]} */
   #markers = [];
   /** @type {(() => void) | undefined} */
@@ -66,6 +70,12 @@ export class Thread {
     return this.snapshot.rewinds;
   }
 
+  /** What has been in view. It outlasts a view, because an earlier mention can hold back the server's position. */
+  get seen() {
+    if (this.#seen.rewinds !== this.rewinds) this.#seen = nothingSeen(this.rewinds);
+    return this.#seen;
+  }
+
   /** The last `mid` among the items. */
   get newest() {
     return this.snapshot.items.findLast(({ mid }) => mid > 0)?.mid ?? 0;
@@ -79,6 +89,8 @@ export class Thread {
     const [changing, unsaved] = [this.#changing, this.#unsaved];
     const rows = items.flatMap((item) => {
       const mid = item.state === "failed" ? 0 : item.mid || Infinity;
+      // The server's history omits a deleted message, so other devices and a reload would show no placeholder.
+      if (item.state === "erased" && !changing.has(mid) && !isPrivate(this.timeline.conversation)) return [];
       const shown = changing.has(mid) ? { ...item, editedAt: undefined, queued: true } : item;
       return [
         ...markers.splice(0, markers.findLastIndex(({ after }) => after < mid) + 1),

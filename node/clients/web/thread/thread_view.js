@@ -9,7 +9,7 @@ import { dateAndTime, daysAgo } from "../shared/format.js";
 import { t } from "../shared/i18n.js";
 import { membershipView, messageView } from "./message_view.js";
 import { panels } from "../on_demand.js";
-import { readPosition } from "./read_position.ts";
+import { readPosition } from "@timcluster/client/app";
 import { about, mayEraseOthers } from "../shared/server.js";
 
 /** @import { Chat } from "../chat.js" */
@@ -99,10 +99,11 @@ export class ThreadView {
   #wasAway = false;
   /** The `mid` below the divider. @type {number | undefined} */
   #firstUnread;
-  /** The newest `mid` that has been in view. */
-  #seen = 0;
-  /** The `readMid`s of the mentions that have been in view. @type {Set<number>} */
-  #seenMentions = new Set();
+  /** The message to show, until that has succeeded or it is known to be gone. @type {{mid: number, isIdle: () => boolean} | undefined} */
+  #jump;
+  /** Whether `onWaiting` has last got a message. */
+  #isWaiting = false;
+  #onWaiting;
   /** Whether the user has looked at the thread since opening it. A later "Mark as unread" must stay. */
   #hasLooked = false;
   /** The position that covers what the user has seen. */
@@ -122,10 +123,12 @@ export class ThreadView {
   /**
    * @param {Chat} chat
    * @param {Conversation} conversation
-   * @param {{author?: string, mid?: number}} [options] `author` distinguishes several threads on one page. `mid` is
-   *   the message to open at, instead of the first unread one.
+   * @param {{author?: string, mid?: number, onWaiting?: (mid?: number) => void}} [options] `author` distinguishes
+   *   several threads on one page. `mid` is the message to open at, instead of the first unread one. `onWaiting` gets
+   *   the message that waits for the server, and nothing once none does.
    */
-  constructor(chat, conversation, { author, mid } = {}) {
+  constructor(chat, conversation, { author, mid, onWaiting } = {}) {
+    this.#onWaiting = onWaiting;
     this.#chat = chat;
     this.#conversation = conversation;
     this.#thread = chat.thread(conversation);
@@ -247,7 +250,7 @@ export class ThreadView {
 
   get #unseenMentions() {
     const { unseenMentions = [] } = this.#chat.summary(this.#conversation);
-    return unseenMentions.filter(({ readMid }) => !this.#seenMentions.has(readMid));
+    return unseenMentions.filter(({ readMid }) => !this.#thread.seen.mentions.has(readMid));
   }
 
   /** @param {ConversationSummary} summary */
@@ -309,31 +312,31 @@ export class ThreadView {
 
   /** A message counts as read once its end has been in view in the focused window. */
   #updateRead() {
-    const [chat, { newest, items }] = [this.#chat, this.#thread];
+    const [chat, { newest, items, seen }] = [this.#chat, this.#thread];
     const isVisible = !document.hidden && this.node.checkVisibility();
     const isLooking = isVisible && document.hasFocus();
     if (!isLooking) this.#wasAway = this.node.isConnected;
     else if (this.#wasAway) {
       this.#wasAway = false;
-      if (this.#atEnd && this.#moves === 0 && newest > this.#seen) this.#showFirstUnread();
+      if (this.#atEnd && this.#moves === 0 && newest > seen.mid) this.#showFirstUnread();
     }
     const summary = chat.summary(this.#conversation);
     const { readMid, unread, markedUnread, unseenMentions = [] } = summary;
     if (isVisible && this.#moves === 0) this.#thread.position = this.#atEnd ? undefined : this.#firstInView();
     let clearsMark = false;
     if (isLooking && this.#moves === 0) {
-      this.#seen = Math.max(this.#seen, this.#atEnd ? newest : this.#lastInView());
-      for (const each of unseenMentions) if (this.#isInView(each.mid)) this.#seenMentions.add(each.readMid);
+      seen.mid = Math.max(seen.mid, this.#atEnd ? newest : this.#lastInView());
+      for (const each of unseenMentions) if (this.#isInView(each.mid)) seen.mentions.add(each.readMid);
       clearsMark = Boolean(markedUnread) && !this.#hasLooked;
       this.#hasLooked ||= chat.synced || clearsMark;
     }
-    this.#read = readPosition(summary, this.#seen, this.#seenMentions, items);
+    this.#read = readPosition(summary, seen, items);
 
     const mentions = this.#unseenMentions.length;
     this.#toMention.hidden = mentions === 0 || !isLooking;
     setText(this.#toMention, t`Mentions: ${mentions}`);
     const others = items.filter((item) => !isOwnMessage(item, chat.me) && !item.silent && item.state === "sent");
-    const unseen = this.#hasNewer ? unread : others.filter(({ mid }) => mid > Math.max(this.#seen, readMid)).length;
+    const unseen = this.#hasNewer ? unread : others.filter(({ mid }) => mid > Math.max(seen.mid, readMid)).length;
     this.#newer.hidden = this.#atEnd;
     setText(this.#newer, unseen > 0 ? t`${unseen < UNREAD_MAX ? unseen : "99+"} new ↓` : t`Latest ↓`);
 
@@ -433,13 +436,18 @@ export class ThreadView {
     return this.#list.querySelector(`[data-mid="${mid}"]`);
   }
 
+  /** A stored list would misplace the divider, and lacks the latest mentions, which the read position must not pass. */
+  async #firstSync() {
+    const { synced, client } = this.#chat;
+    if (!synced && client.state === "online") await client.syncConversations().catch(() => {});
+  }
+
   #showFirstUnread() {
     const [chat, thread] = [this.#chat, this.#thread];
     /** @type {number | undefined} */
     let first;
     const load = async () => {
-      // A stale count would misplace the divider.
-      if (!chat.synced && chat.client.state === "online") await chat.client.syncConversations().catch(() => {});
+      await this.#firstSync();
       const summary = chat.summary(this.#conversation);
       const isCounted = summary.unread < UNREAD_MAX;
       const isLoaded = await this.#load(isCounted ? "newest" : summary.readMid);
@@ -465,7 +473,7 @@ export class ThreadView {
     const { mid, offset } = this.#thread.position;
     const shown = this.#row(mid);
     // The message may have been deleted since.
-    const nearest = () => this.#row(this.#thread.items.find((item) => item.mid >= mid)?.mid);
+    const nearest = () => this.#row(this.#thread.items.find((item) => item.mid >= mid && item.state === "sent")?.mid);
     this.#move(
       () => this.#load(mid),
       () => shown?.isConnected || this.#scrollTo(nearest(), offset),
@@ -473,6 +481,7 @@ export class ThreadView {
   }
 
   #showLatest() {
+    this.#endJump();
     this.#scrollToEnd();
     if (!this.#hasNewer) return;
     this.#move(
@@ -484,29 +493,49 @@ export class ThreadView {
   /** After an outage, a reader in the middle stays there, and one at the end continues with what is new. */
   #catchUp() {
     const chat = this.#chat;
-    if (this.#atEnd) {
-      const sync = () => chat.client.syncConversations().catch(() => {});
-      this.#move(sync, () => this.#showFirstUnread());
-    } else this.#returnToPosition();
+    const [sync, jump] = [() => chat.client.syncConversations().catch(() => {}), this.#jump];
+    if (jump) this.#move(sync, () => jump === this.#jump && this.jumpTo(jump.mid, jump.isIdle));
+    else if (this.#atEnd) this.#move(sync, () => this.#showFirstUnread());
+    else this.#returnToPosition();
   }
 
   /** Drops the positions that a rewind has invalidated, and loads the newest messages. */
   #startOver() {
     this.#rewinds = this.#thread.rewinds;
-    this.#seen = this.#read = this.#marked = 0;
-    this.#seenMentions.clear();
+    this.#read = this.#marked = 0;
+    this.#endJump();
     this.#firstUnread = this.#checkedFlag = undefined;
     this.#atEnd = true;
     this.#catchUp();
   }
 
-  /** @param {number} mid */
-  jumpTo(mid) {
-    const [load, isIdle] = [() => this.#load(mid), watchIdle()];
+  #endJump() {
+    if (this.#isWaiting) this.#onWaiting?.();
+    this.#isWaiting = false;
+    this.#jump = undefined;
+  }
+
+  /** Shows a message, now or after the next login. @param {number} mid */
+  jumpTo(mid, isIdle = watchIdle()) {
+    const isOnline = () => this.#chat.client.state === "online";
+    const [jump, wasOnline] = [{ mid, isIdle }, isOnline()];
+    this.#jump = jump;
+    const load = () => Promise.all([this.#load(mid), this.#firstSync()]);
     return this.#move(load, () => {
+      if (jump !== this.#jump) return;
       const bubble = this.#row(mid)?.querySelector(".bubble");
-      if (!(bubble instanceof HTMLElement))
-        return void (this.#loadFailed || toast(t`This message is no longer available.`));
+      // Only the server knows that a message is gone.
+      if (!bubble && (this.#loadFailed || !wasOnline || !isOnline())) {
+        if (!isOnline()) toast(t`The message appears once you are online.`);
+        this.#isWaiting = true;
+        return this.#onWaiting?.(mid);
+      }
+      this.#endJump();
+      if (!(bubble instanceof HTMLElement)) {
+        // Its mention could otherwise never be seen.
+        for (const each of this.#unseenMentions) if (each.mid === mid) this.#thread.seen.mentions.add(each.readMid);
+        return toast(t`This message is no longer available.`);
+      }
       bubble.scrollIntoView({ block: "center" });
       bubble.tabIndex = -1;
       if (isIdle()) bubble.focus({ preventScroll: true });

@@ -4,15 +4,17 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_node_runtime::session::Envelope;
 use tim_wire::TimMessage;
-use tim_wire::extension::message::{ADDED_MENTIONS, INCOMPLETE};
+use tim_wire::extension::message::{ADDED_MENTIONS, FORWARDED, INCOMPLETE};
 
 /// An edit cannot change the keys of `extend` with this prefix, except [`ADDED_MENTIONS`].
 pub(crate) const RESERVED_PREFIX: &str = "tim.";
 
-/// Returns a message with the content of its edit, which completes an interrupted stream.
+/// Returns a message with the content of its edit, which completes an interrupted stream, and makes a
+/// forwarded text the sender's own.
 pub fn merge_edit(mut original: TimMessage, edit: TimMessage) -> TimMessage {
     if let Some(extend) = &mut original.extend {
         extend.remove(INCOMPLETE);
+        extend.remove(FORWARDED);
         extend.remove(ADDED_MENTIONS);
     }
     if let Some(added) = edit.extend.as_ref().and_then(|extend| extend.get(ADDED_MENTIONS)) {

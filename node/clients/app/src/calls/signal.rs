@@ -104,6 +104,15 @@ impl Signal {
         })
     }
 
+    /// Whether it is the user's response to an invitation.
+    pub(super) fn is_response(&self) -> bool {
+        match self.body {
+            Body::Accept { .. } => true,
+            Body::End { reason, .. } => reason == CallEnd::Declined,
+            _ => false,
+        }
+    }
+
     pub(super) fn od_type(&self) -> i8 {
         match self.body {
             Body::Invite { .. } => NORMAL,

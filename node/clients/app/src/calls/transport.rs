@@ -124,6 +124,13 @@ impl Link {
             };
             (self.client().send_message(message).await?, Protection::Plain)
         };
+        if signal.is_response() {
+            let conversation = ConversationId::from(chat);
+            let read = move |state: &mut State| state.mark_call_read(&conversation);
+            // The signal is sent, so a failure here must not end the call.
+            let _ = self.shared.write(read).await;
+            return Ok(());
+        }
         let (Some(mid), Some(record)) = (target.or(sent.mid), signal.record()) else {
             return Ok(());
         };

@@ -85,6 +85,26 @@ impl State {
         Ok(())
     }
 
+    /// Marks an answered or declined call as read, unless the position would also cover other news.
+    pub(crate) fn mark_call_read(&mut self, id: &ConversationId) -> Result<()> {
+        let Some(listed) = self.local.get(id).and_then(|local| local.listed.as_ref()) else {
+            return Ok(());
+        };
+        let entry = &listed.conversation;
+        let Some(mid) = entry.preview.as_ref().and_then(|preview| preview.mid) else {
+            return Ok(());
+        };
+        if entry.unread != 1 || entry.mentions > 0 || entry.is_marked_unread {
+            return Ok(());
+        }
+        // The preview of an encrypted message does not show that it is a call.
+        let newest = self.messages(id).range(mid..=mid, 1)?;
+        if newest.iter().any(|item| item.call.is_some()) {
+            self.mark_read(id, mid)?;
+        }
+        Ok(())
+    }
+
     /// Applies the server's response to a queued position. A rejected one is mispredicted.
     pub(crate) fn finish_read(
         &mut self,

@@ -178,11 +178,12 @@ pub(super) fn attachment(message: &TimMessage) -> Option<Attachment> {
 }
 
 /// Returns an edit of a decrypted message. It repeats all that an edit cannot change, because history keeps
-/// only the edit.
+/// only the edit. The new text is the sender's own, so it is not marked as forwarded.
 pub(super) fn edit(original: &TimMessage, text: &str) -> Content {
     let entry = |key: &str| Some((key.to_owned(), value(original, key)?.to_owned()));
+    let kept = SENDERS_KEYS.into_iter().filter(|key| *key != keys::FORWARDED);
     Content {
-        extend: SENDERS_KEYS.into_iter().filter_map(entry).collect(),
+        extend: kept.filter_map(entry).collect(),
         kind: Kind::Edit,
         target: original.mid,
         reply_to: value(original, keys::REPLY_TO).and_then(|mid| mid.parse().ok()),

@@ -14,6 +14,7 @@ export type { Observable } from "./observable.ts";
 export type { LogLevel, MessengerOptions } from "./options.ts";
 export type { OutgoingContent, SendOptions } from "./outbox.ts";
 export { type PeekOptions, peek } from "./peek.ts";
+export { readPosition, type Seen } from "./read_position.ts";
 export { type SqliteDatabase, sqliteStorage } from "./sqlite_storage.ts";
 export {
   type AppStorage,

@@ -27,7 +27,8 @@ export function withQueuedChanges(items: TimelineItem[]): TimelineItem[] {
 function apply(target: TimelineItem, queued: TimelineItem): TimelineItem {
   const { change, from, text, data, extend, addedMentions, timestamp } = queued;
   if (target.state !== "sent") return target;
-  if (change === "edit") return { ...target, text, data, extend, addedMentions, editedAt: timestamp };
+  if (change === "edit")
+    return { ...target, text, data, extend, addedMentions, editedAt: timestamp, forwarded: undefined };
   if (change === "reaction") {
     const others = target.reactions.filter(({ account }) => account !== from);
     const own = text ? [{ account: from, text, timestamp, timestampNs: `${timestamp}000000` }] : [];

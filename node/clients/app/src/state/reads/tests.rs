@@ -3,7 +3,7 @@ use tempfile::TempDir;
 
 use crate::state::{Listed, State};
 use crate::timeline_state::{END, Input, Message};
-use crate::{ConversationId, Item, ItemState};
+use crate::{CallRecord, ConversationId, Item, ItemState};
 
 fn open(directory: &TempDir) -> State {
     State::open(&directory.path().join("store"), &[0; 32]).unwrap()
@@ -89,6 +89,33 @@ fn read_below_the_known_position_keeps_the_count_and_the_position() {
     state.mark_read(&id, END).unwrap();
     let entry = &listed(&state, &id).conversation;
     assert_eq!((entry.unread, entry.read_mid), (3, 5));
+}
+
+#[test]
+fn answered_call_is_read_only_if_it_is_the_only_news() {
+    let directory = TempDir::new().unwrap();
+    let mut state = open(&directory);
+    for (name, unread, is_call, read_mid) in [("a", 1, true, 9), ("b", 2, true, 5), ("c", 1, false, 5)] {
+        let synced = json!({"end": 9, "unread": unread, "readMid": 5});
+        let id = room(&mut state, name, &synced, &json!([]));
+        let call = CallRecord {
+            is_video: false,
+            outcome: None,
+            seconds: 0,
+        };
+        let item = Item {
+            call: is_call.then_some(call),
+            ..from_bob(9)
+        };
+        let message = Message {
+            mid: 9,
+            item,
+            is_hidden: false,
+        };
+        state.deliver(&id, message).unwrap();
+        state.mark_call_read(&id).unwrap();
+        assert_eq!(listed(&state, &id).conversation.read_mid, read_mid, "{name}");
+    }
 }
 
 #[test]
