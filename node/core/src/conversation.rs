@@ -65,7 +65,7 @@ pub use keys::{
     Grants, KeyOperation, MAX_BOX_BYTES, MAX_BOXES, MAX_HEADER_BYTES, MAX_MEMBER_LIST_BYTES,
     MAX_SESSION_BYTES, MemberList, next_key_epoch, shown_key_epoch, stored_key_epoch,
 };
-pub use member_state::{Flag, MemberState, MemberStateChange, Prefix};
+pub use member_state::{ChangeTimes, Flag, MemberState, MemberStateChange, Prefix};
 pub use pins::{MAX_PINS, PinChange, Pins};
 pub use reaction_counts::{CountedAs, ReactionCounts};
 pub use refusal::Refusal;

@@ -3,6 +3,7 @@
 pub mod events;
 
 use crate::error::Error;
+use crate::network::checkpoint::repeated_profile;
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_config::ProfileField;
@@ -13,9 +14,14 @@ pub use crate::accounts::shown_profile::{SERVER_KEYS, attested, declared_name, p
 
 impl Service {
     /// [`Self::update_profile`] for a user, who may give only the fields in
-    /// `accounts.editable_profile_fields`.
+    /// `accounts.editable_profile_fields`. A `checkpoint` makes it the repetition of an earlier change.
     #[crate::boxed]
-    pub async fn update_own_profile(&self, principal: &Principal, given: &TimUserBean) -> Result<(), Error> {
+    pub async fn update_own_profile(
+        &self,
+        principal: &Principal,
+        given: &TimUserBean,
+        checkpoint: Option<&str>,
+    ) -> Result<(), Error> {
         // It names every field, so that a new one does not compile without a rule.
         let TimUserBean {
             name,
@@ -44,18 +50,25 @@ impl Service {
                 self.access.require_editable(principal, field)?;
             }
         }
-        self.update_profile(&principal.account, given).await
+        let mut change = encoded(given);
+        if let Some(checkpoint) = checkpoint {
+            change = repeated_profile(&change, checkpoint)?;
+        }
+        self.accounts.profiles.update(&principal.account, &change).await
     }
 
     /// Replaces the fields that `given` has and keeps the others.
     #[crate::boxed]
     pub async fn update_profile(&self, account: &AccountId, given: &TimUserBean) -> Result<(), Error> {
-        // The creation time is not stored in the profile, and a client cannot change it.
-        let given = TimUserBean {
-            create_time: None,
-            ..given.clone()
-        };
-        let given = given.encode_payload(Encoding::Thrift);
-        self.accounts.profiles.update(account, &given).await
+        self.accounts.profiles.update(account, &encoded(given)).await
     }
+}
+
+fn encoded(given: &TimUserBean) -> Vec<u8> {
+    // The creation time is not stored in the profile, and a client cannot change it.
+    let given = TimUserBean {
+        create_time: None,
+        ..given.clone()
+    };
+    given.encode_payload(Encoding::Thrift).to_vec()
 }

@@ -204,6 +204,7 @@ mod federation {
     mod outbox;
     mod partners;
     mod relay;
+    mod repeated_writes;
     mod rooms;
     mod standby;
     mod storage;

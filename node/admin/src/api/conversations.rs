@@ -409,6 +409,7 @@ async fn change(
             clear,
             hide,
             marked_unread: None,
+            repeated: None,
         };
         service.change_conversation(&actor, &chat, change).await?;
         Ok(StatusCode::NO_CONTENT)

@@ -74,6 +74,9 @@ pub(crate) struct Listed {
     pub(crate) unsent_read_mid: Option<i64>,
     /// Whether the server's unread mark is to be removed with that position.
     pub(crate) removes_mark: bool,
+    /// The server's name for that mark, so that the removal spares a later one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) mark_checkpoint: Option<String>,
     /// Set if the unread count after that position is an estimate, which needs a sync.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_unread_estimated: bool,

@@ -6,7 +6,9 @@ import { TimError } from "./errors.ts";
 import type { Response } from "./extension.ts";
 import {
   add,
+  type Confirmed,
   change,
+  dated,
   type Entry,
   expire,
   held,
@@ -120,16 +122,17 @@ export class Courier {
     return { ...request, payload: { ...request.payload, mid } };
   }
 
-  /** Returns false if the host that has confirmed the write is gone before its events are kept. */
+  /** Returns false if the host that has confirmed the write is gone before the outbox has it. */
   async #keep(request: Request, [result]: Payload[], deadline: number): Promise<boolean> {
     const { id: _, ...payload } = request.payload;
     const place = this.#place();
-    if (REPEATED_OPERATIONS.has(payload.op) || (request.command === Command.Nodes && payload.usermap)) {
-      await this.#keepRepeat(place, payload as Subject, payload);
-    }
-    for (const subject of subjectsOfEvents(request, result)) {
+    const isRepeated = REPEATED_OPERATIONS.has(payload.op) || (request.command === Command.Nodes && payload.usermap);
+    const write = isRepeated ? { repeat: payload, isNew: true } : undefined;
+    for (const subject of write ? [payload as Subject] : subjectsOfEvents(request, result)) {
       for (let failures = 0; ; failures++) {
-        const error = await this.#exchange(place, subject).catch((cause: TimError) => cause);
+        const kept = write ? this.#keepRepeat(place, subject, write) : this.#exchange(place, subject);
+        const error = await kept.catch((cause: TimError) => cause);
+        if (write && !error) break;
         if (!isAt(place, this.#place())) return false;
         // The write is stored, so a refusal to return its events must not fail it.
         if (!error || isFinal(error)) break;
@@ -140,9 +143,11 @@ export class Courier {
     return true;
   }
 
-  async #keepRepeat(place: Place, subject: Subject, repeat: Repeat): Promise<void> {
-    await this.#change((ledger) => add(ledger, place, subject, repeat, Date.now()));
-    // For a checkpoint that covers the write. If this fails, the next poll gets one.
+  async #keepRepeat(place: Place, subject: Subject, write: Confirmed): Promise<undefined> {
+    if (write.repeat.op !== "removeDevice") return this.#exchange(place, subject, NO_EVENTS, write);
+    // A removal needs no time, and it may have ended this session.
+    await this.#change((ledger) => add(ledger, held(ledger, place, subject), write, { lacksState: true }, Date.now()));
+    // For a checkpoint that covers it. If this fails, the next poll gets one.
     await this.#exchange(place, subject, NO_EVENTS).catch(() => {});
   }
 
@@ -219,16 +224,18 @@ export class Courier {
       () => false,
     );
     const done = entry.repeats.filter(lacksPosition);
-    for (const repeat of entry.repeats.filter((each) => !lacksPosition(each))) {
+    for (const saved of entry.repeats.filter((each) => !lacksPosition(each))) {
+      // Version 0.8.0 has saved no checkpoints.
+      const repeat = dated(saved);
       try {
         const { call } = this.#host;
         await (repeat.op ? this.#request(repeat) : call({ kind: "write", command: Command.Nodes, payload: repeat }));
         if (!isAt(place, this.#place())) break;
-        await this.#keepRepeat(place, entry, repeat);
+        await this.#keepRepeat(place, entry, { repeat });
       } catch (error) {
         if (!(hasEvents && isFinal(error))) break;
       }
-      done.push(repeat);
+      done.push(saved);
     }
     // Only the host that has confirmed them knows about the events that were not kept.
     const canAsk = entry.url !== place.url && ["", this.#host.connection.standby?.url].includes(entry.url);
@@ -252,8 +259,8 @@ export class Courier {
     }
   }
 
-  /** Sends the request `outbox`, and applies the response if it comes from `place`. */
-  async #exchange(place: Place, { peer, room }: Subject, fields?: object): Promise<undefined> {
+  /** Sends the request `outbox`, and applies the response if it comes from `place`. That dates `write`. */
+  async #exchange(place: Place, { peer, room }: Subject, fields?: object, write?: Confirmed): Promise<undefined> {
     const earlier = held(this.#store.ledger, place, { peer, room });
     const { checkpoint } = earlier;
     const request = { op: "outbox", peer, room, position: positionOf(earlier), checkpoint, ...fields };
@@ -261,9 +268,12 @@ export class Courier {
       if (!isAt(place, this.#place())) throw unconfirmed();
     });
     const { outbox = {} } = response as { outbox?: Owed };
-    await this.#change((ledger) => update(ledger, earlier, outbox, Date.now()));
+    const now = Date.now();
+    await this.#change((ledger) =>
+      update(write ? add(ledger, earlier, write, outbox, now) : ledger, earlier, outbox, now),
+    );
     // The next request starts a new entry, which has no checkpoint.
-    if (outbox.lost && checkpoint) await this.#exchange(place, { peer, room }, fields);
+    if (outbox.lost && checkpoint) await this.#exchange(place, { peer, room }, fields, write);
   }
 
   #request(fields: Repeat): Promise<Payload[]> {

@@ -237,6 +237,8 @@ export interface WireConversation extends Target, Partial<Omit<ConversationSumma
   preview?: Payload;
   mutedUntil?: Int64;
   kind?: Int64;
+  /** With `markedUnread`: it lets a request remove this mark, and no later one. */
+  checkpoint?: string;
 }
 
 interface WireReaction {

@@ -29,8 +29,15 @@ export interface SignedEvent {
   data?: string;
 }
 
-/** The payload of a write that is no event. It is safe to repeat. */
+/** The payload of a write that is no event. With its `checkpoint`, a repetition yields to later changes. */
 export type Repeat = Request["payload"];
+
+/** A write that a host has just confirmed. */
+export interface Confirmed {
+  repeat: Repeat;
+  /** Unset if it was handed over. It may then be older than the writes that the device has made at this host. */
+  isNew?: boolean;
+}
 
 /** The response to the request `outbox`. */
 export interface Owed {
@@ -96,9 +103,19 @@ export function update(ledger: Ledger, earlier: Entry, owed: Owed, now: number):
   });
 }
 
-export function add(ledger: Ledger, place: Place, subject: Subject, repeat: Repeat, now: number): Ledger {
-  return change(ledger, held(ledger, place, subject), ({ repeats }) => ({
-    repeats: [...repeats.filter((earlier) => !replaces(repeat, earlier)), repeat].slice(-REPEATS_MAX),
+/** Gives a write the checkpoint that has followed its original. With an empty one, it yields to every other change. */
+export const dated = (repeat: Repeat, checkpoint = ""): Repeat => ({
+  ...repeat,
+  checkpoint: repeat.checkpoint ?? checkpoint,
+});
+
+/** Keeps a write if the other host lacks it. `owed` is the first response after the write. */
+export function add(ledger: Ledger, entry: Entry, write: Confirmed, owed: Owed, now: number): Ledger {
+  if (!owed.lacksState) return ledger;
+  const repeat = dated(write.repeat, owed.checkpoint);
+  const isOutdated = (earlier: Repeat) => isSame(repeat, earlier) || (write.isNew && replaces(repeat, earlier));
+  return change(ledger, entry, ({ repeats }) => ({
+    repeats: [...repeats.filter((earlier) => !isOutdated(earlier)), repeat].slice(-REPEATS_MAX),
     changedMs: now,
   }));
 }
@@ -118,8 +135,8 @@ export function waiting(ledger: Ledger): WaitingWrites[] {
 
 /** Whether `earlier` has no effect once `later` is repeated. */
 function replaces(later: Repeat, earlier: Repeat): boolean {
-  if (!later.op) return isSame(later, earlier);
+  if (!later.op) return false;
   const covers = (field: string) => later[field] !== undefined || earlier[field] === undefined;
   const isAlike = later.op === earlier.op && later.device === earlier.device;
-  return isAlike && (later.mid ?? 0) >= (earlier.mid ?? 0) && covers("pinned") && covers("muted");
+  return isAlike && (later.mid ?? 0) >= (earlier.mid ?? 0) && ["pinned", "muted", "markedUnread"].every(covers);
 }

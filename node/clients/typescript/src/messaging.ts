@@ -265,9 +265,9 @@ export class Messaging extends Session {
     return toReactionChange(await this.#annotate(conversation, OdType.Reaction, { text }, mid));
   }
 
-  /** Advances this account's read position, on all of its devices. */
-  async markRead(conversation: Conversation, mid: number): Promise<void> {
-    await this.request("read", { ...toTarget(conversation), mid });
+  /** Advances this account's read position, on all of its devices. With an empty `checkpoint`, an unread mark stays. */
+  async markRead(conversation: Conversation, mid: number, checkpoint?: string): Promise<void> {
+    await this.request("read", { ...toTarget(conversation), mid, checkpoint });
     this.#synchronizer.read(conversation, this.account, mid, this.account);
   }
 
@@ -282,9 +282,13 @@ export class Messaging extends Session {
     return positions;
   }
 
-  /** Omitted fields keep their values. */
-  async setPreferences(conversation: Conversation, { pinned, muted, markedUnread }: Preferences): Promise<void> {
-    await this.request("preferences", { ...toTarget(conversation), pinned, muted, markedUnread });
+  /** Omitted fields keep their values. So do those that have changed since the server returned `checkpoint`. */
+  async setPreferences(
+    conversation: Conversation,
+    { pinned, muted, markedUnread }: Preferences,
+    checkpoint?: string,
+  ): Promise<void> {
+    await this.request("preferences", { ...toTarget(conversation), pinned, muted, markedUnread, checkpoint });
     this.#synchronizer.predict(conversation, { preferences: { pinned, muted, markedUnread } });
   }
 

@@ -75,6 +75,21 @@ test("markRead covers a mention that an edit has added, and clears the mark of m
   assert.deepEqual(changes.map(({ mid, markedUnread }) => mid ?? markedUnread), [3, true, false]);
 });
 
+test("a read that has waited removes only the unread mark that the device has shown", async (context) => {
+  const storage = memoryStorage();
+  const first = await open(context, storage);
+  const entry = { key: "k", peer: "bob", timestamp: 1, preview: wire(2), markedUnread: true, checkpoint: "shown" };
+  serve(first.socket, { history: historyOf([1, 2]), conversations: () => ({ token: "t", conversations: [entry] }) });
+  await until(first.messenger.conversations, ({ length }) => length === 1);
+  first.messenger.suspend();
+  await first.timeline.markRead(2);
+  await first.messenger.close();
+  const { socket, frame } = await open(context, storage);
+  serve(socket, { read: () => ({}) });
+  const sent = await Promise.all(["read", "preferences"].map((name) => frame(98, ({ op }) => op === name)));
+  assert.deepEqual(sent.map(({ checkpoint }) => checkpoint), ["", "shown"]);
+});
+
 test("quotes and pins outside the window follow edits and erasures", async (context) => {
   const { socket, timeline, deliver } = await open(context, memoryStorage(), { pageMessages: 2 });
   const pinned = [3];

@@ -24,6 +24,13 @@ impl Flag {
         let changed_ms = now_ms.max(self.changed_ms.saturating_add(1));
         Self { changed_ms, is_set }
     }
+
+    /// Returns the flag after a change that was first made at `original_ms`, unless it has a later one.
+    fn with_repeated(self, is_set: bool, original_ms: i64, now_ms: i64) -> Self {
+        // A client states the time, so it gets no later one than a new change would.
+        let changed_ms = original_ms.min(self.with(is_set, now_ms).changed_ms);
+        self.max(Self { changed_ms, is_set })
+    }
 }
 
 /// The messages up to a `mid` that had arrived in the data centre where that `mid` was chosen. Late arrivals
@@ -117,6 +124,34 @@ pub struct MemberStateChange {
     pub hide: Option<Mid>,
     /// See [`MemberState::marked_unread`].
     pub marked_unread: Option<bool>,
+    /// Set if the change was made earlier. It then yields to the changes since.
+    pub repeated: Option<ChangeTimes>,
+}
+
+/// When the values of a [`MemberState`] were last changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChangeTimes {
+    pinned_ms: i64,
+    muted_ms: i64,
+    marked_unread_ms: i64,
+    hidden_ns: i64,
+}
+
+impl ChangeTimes {
+    /// Reads them from a [`MemberState::progress`]. A missing one precedes every change.
+    #[must_use]
+    pub fn from_progress(progress: &[u64]) -> Self {
+        let time = |index: usize| {
+            let given = progress.get(index).copied().unwrap_or(0);
+            i64::try_from(given).unwrap_or(i64::MAX)
+        };
+        Self {
+            pinned_ms: time(1),
+            muted_ms: time(2),
+            marked_unread_ms: time(3),
+            hidden_ns: time(6),
+        }
+    }
 }
 
 impl MemberState {
@@ -141,6 +176,16 @@ impl MemberState {
         ]
     }
 
+    /// Returns the [`Self::progress`] of a change that removes the present unread mark, and no later one.
+    #[must_use]
+    pub fn progress_of_unmarking(&self) -> [u64; 7] {
+        let unmarked = Self {
+            marked_unread: self.marked_unread.with(false, 0),
+            ..Self::default()
+        };
+        unmarked.progress()
+    }
+
     /// Returns the state after a local change. `arrived` are the conversation's events here, and `newest_ns`
     /// is its newest timestamp.
     #[must_use]
@@ -151,23 +196,35 @@ impl MemberState {
         newest_ns: i64,
         now_ms: i64,
     ) -> Self {
-        let set = |flag: Flag, value: Option<bool>| value.map_or(flag, |value| flag.with(value, now_ms));
+        let times = change.repeated;
+        let set = |flag: Flag, value: Option<bool>, original_ms: Option<i64>| match (value, original_ms) {
+            (None, _) => flag,
+            (Some(value), None) => flag.with(value, now_ms),
+            (Some(value), Some(original_ms)) => flag.with_repeated(value, original_ms, now_ms),
+        };
+        let hidden_ns = match (change.hide, times) {
+            (None, _) => 0,
+            (Some(_), None) => newest_ns,
+            // A friend request or a join since then keeps the conversation on the list.
+            (Some(end), Some(times)) => newest_ns.min(times.hidden_ns.max(end.timestamp_ns())),
+        };
         let extend = |prefix: Prefix, end: Option<Mid>| {
             end.map_or(prefix, |end| prefix.merge(Prefix::new(end, arrived)))
         };
         let read = change.read.unwrap_or_default();
         // A repeated request must not remove a later mark.
         let unmarks = (self.marked_unread.is_set && read > self.read).then_some(false);
+        let marks = change.marked_unread.or(unmarks);
         Self {
             read: self.read.max(read),
-            pinned: set(self.pinned, change.pinned),
-            muted: set(self.muted, change.muted),
+            pinned: set(self.pinned, change.pinned, times.map(|it| it.pinned_ms)),
+            muted: set(self.muted, change.muted, times.map(|it| it.muted_ms)),
             seen: self.seen.merge(arrived.limited_to(read)),
             cleared: extend(self.cleared, change.clear),
             hidden: extend(self.hidden, change.hide),
-            hidden_ns: self.hidden_ns.max(change.hide.map_or(0, |_| newest_ns)),
+            hidden_ns: self.hidden_ns.max(hidden_ns),
             unread_import: self.unread_import,
-            marked_unread: set(self.marked_unread, change.marked_unread.or(unmarks)),
+            marked_unread: set(self.marked_unread, marks, times.map(|it| it.marked_unread_ms)),
         }
     }
 
@@ -301,6 +358,7 @@ mod tests {
                     clear,
                     hide,
                     marked_unread,
+                    repeated: None,
                 };
                 (change, now_ms)
             },
@@ -313,6 +371,31 @@ mod tests {
         };
         prop::collection::vec((any_change(), any_arrived()), 0..4)
             .prop_map(move |changes| changes.into_iter().fold(MemberState::default(), apply))
+    }
+
+    #[test]
+    fn repeated_change_keeps_its_times_but_gets_none_from_the_future() {
+        let start_ns = Mid::FIRST_EVENT.timestamp_ns();
+        let apply = |state: MemberState, change, now: i64| {
+            state.changed_by(change, VersionVector::default(), start_ns + now, now)
+        };
+        let change = MemberStateChange {
+            pinned: Some(true),
+            muted: Some(true),
+            marked_unread: Some(true),
+            hide: Some(Mid::FIRST_EVENT),
+            ..MemberStateChange::default()
+        };
+        let empty = MemberState::default();
+        let original = apply(empty, change, 5);
+        let repeat = |progress: &[u64]| MemberStateChange {
+            repeated: Some(ChangeTimes::from_progress(progress)),
+            ..change
+        };
+        assert_eq!(apply(empty, repeat(&original.progress()), 9), original);
+        assert_eq!(apply(original, repeat(&original.progress()), 9), original);
+        assert_eq!(apply(original, repeat(&[]), 9), original);
+        assert_eq!(apply(empty, repeat(&[u64::MAX; 7]), 9), apply(empty, change, 9));
     }
 
     proptest! {

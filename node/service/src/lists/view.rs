@@ -2,6 +2,7 @@
 
 use super::Candidate;
 use crate::content::edit::RESERVED_PREFIX;
+use crate::network::checkpoint;
 use crate::tim::stored_message;
 use std::collections::BTreeMap;
 use tim_core::conversation::{Entry, Rank};
@@ -95,6 +96,7 @@ pub(super) fn conversation(
         mentions: unseen_mentions.as_ref().map(|unseen| unseen.len() as i32),
         unseen_mentions,
         marked_unread: details.own.marked_unread.is_set.then_some(true),
+        checkpoint: checkpoint::of_unmarking(&details.own),
         read_mid: position(details.own_read),
         cleared_mid: position(details.own.cleared.end()),
         pinned: details.own.pinned.is_set,

@@ -5,12 +5,14 @@ use super::operation::{Declaration, Handler, Reply, declare};
 use crate::access::Pace;
 use crate::chat::Chat;
 use crate::error::Error;
+use crate::fields::Fields;
+use crate::network::checkpoint::change_times;
 use crate::policy::{Background, BotsToo, Exclusive, NoBots, NoContent, NoFetch, NotAMember};
 use crate::principal::Principal;
 use crate::service::Service;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use tim_core::conversation::{Entry, MemberState, MemberStateChange};
+use tim_core::conversation::{ChangeTimes, Entry, MemberState, MemberStateChange};
 use tim_core::id::{AccountId, MAX_NAME_BYTES, Mid};
 use tim_core::inbox::{HistoryRange, shares_receipts};
 use tim_node_runtime::change_feed::Changes;
@@ -24,21 +26,21 @@ pub const PAGE_MAX: u32 = 1_000;
 const RECEIPT_BYTES_MAX: usize = 6 * MAX_NAME_BYTES + 48;
 
 pub(super) enum Request {
-    Read(Chat, Mid),
+    Read(Chat, Mid, Option<ChangeTimes>),
     Receipts {
         chat: Chat,
         token: Option<String>,
         limit: u32,
     },
     Preferences(Chat, MemberStateChange),
-    Hide(Chat, Option<Mid>),
+    Hide(Chat, Option<Mid>, Option<ChangeTimes>),
     Clear(Chat, Mid),
 }
 
 impl Handler for Request {
     const OPERATIONS: &[Declaration<Self>] = &[
         declare(op::READ, Background, BotsToo, NoFetch, NotAMember, NoContent)
-            .decode(|fields| Ok(Self::Read(fields.chat()?, fields.mid()?))),
+            .decode(|fields| Ok(Self::Read(fields.chat()?, fields.mid()?, repeated(fields)?))),
         declare(op::RECEIPTS, Background, BotsToo, NoFetch, NotAMember, NoContent).decode(|fields| {
             let limit = fields.limit()?;
             let chat = fields.chat()?;
@@ -50,12 +52,19 @@ impl Handler for Request {
                 pinned: fields.pinned,
                 muted: fields.muted,
                 marked_unread: fields.marked_unread,
+                repeated: repeated(fields)?,
                 ..MemberStateChange::default()
             };
             Ok(Self::Preferences(fields.chat()?, change))
         }),
-        declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember, NoContent)
-            .decode(|fields| Ok(Self::Hide(fields.chat()?, fields.optional_mid()?))),
+        declare(op::HIDE, Exclusive, NoBots, NoFetch, NotAMember, NoContent).decode(|fields| {
+            let chat = fields.chat()?;
+            Ok(match repeated(fields)? {
+                None => Self::Hide(chat, fields.optional_mid()?, None),
+                // The newest message may be later than the original.
+                times => Self::Hide(chat, Some(fields.mid()?), times),
+            })
+        }),
         declare(
             op::CLEAR_HISTORY,
             Exclusive,
@@ -69,26 +78,38 @@ impl Handler for Request {
 
     async fn run(self, service: &Service, principal: &Principal, bytes_max: usize) -> Reply {
         match self {
-            Self::Read(chat, mid) => service.mark_read(principal, &chat, mid).await?,
+            Self::Read(chat, mid, times) => service.mark_read(principal, &chat, mid, times).await?,
             Self::Receipts { chat, token, limit } => {
                 let fitting = (bytes_max / RECEIPT_BYTES_MAX).saturating_sub(1);
                 let limit = limit.min(fitting.try_into().unwrap_or(u32::MAX));
                 return service.receipts(principal, &chat, token.as_deref(), limit).await;
             }
             Self::Preferences(chat, change) => service.set_preferences(principal, &chat, change).await?,
-            Self::Hide(chat, mid) => service.hide(principal, &chat, mid).await?,
+            Self::Hide(chat, mid, times) => service.hide(principal, &chat, mid, times).await?,
             Self::Clear(chat, mid) => service.clear_history(principal, &chat, mid).await?,
         }
         Ok(TimResponse::default())
     }
 }
 
+/// Returns the original times of a request that a device repeats.
+fn repeated(fields: &Fields<'_>) -> Result<Option<ChangeTimes>, Error> {
+    fields.checkpoint.as_deref().map(change_times).transpose()
+}
+
 impl Service {
     /// Advances the account's read position. An earlier `mid` changes nothing.
     #[crate::boxed]
-    pub async fn mark_read(&self, principal: &Principal, chat: &Chat, mid: Mid) -> Result<(), Error> {
+    pub async fn mark_read(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        mid: Mid,
+        repeated: Option<ChangeTimes>,
+    ) -> Result<(), Error> {
         let change = MemberStateChange {
             read: Some(mid),
+            repeated,
             ..MemberStateChange::default()
         };
         let known = self.authorise_member_state(principal, chat, change).await?;
@@ -122,7 +143,7 @@ impl Service {
         chat: &Chat,
         change: MemberStateChange,
     ) -> Result<(), Error> {
-        if change == MemberStateChange::default() {
+        if change.pinned.or(change.muted).or(change.marked_unread).is_none() {
             return Err(Error::Invalid(
                 "pinned: missing; set pinned, muted or markedUnread".to_owned(),
             ));
@@ -143,13 +164,20 @@ impl Service {
     /// Takes a conversation off the account's list until it has a message after `mid`, by default after its
     /// newest one.
     #[crate::boxed]
-    pub async fn hide(&self, principal: &Principal, chat: &Chat, mid: Option<Mid>) -> Result<(), Error> {
+    pub async fn hide(
+        &self,
+        principal: &Principal,
+        chat: &Chat,
+        mid: Option<Mid>,
+        repeated: Option<ChangeTimes>,
+    ) -> Result<(), Error> {
         let mid = match mid {
             Some(mid) => mid,
             None => self.newest_visible(principal, chat).await?,
         };
         let change = MemberStateChange {
             hide: Some(mid),
+            repeated,
             ..MemberStateChange::default()
         };
         self.change_view(principal, chat, change).await

@@ -2,10 +2,15 @@
 //!
 //! A host does not notice every loss of its last commits. It then owes its peer nothing, as if the writes had
 //! been replicated. So the device keeps a checkpoint, which names them, and the host looks them up.
+//!
+//! A checkpoint also dates a write that the device repeats, by the clock of the host that has confirmed it.
 
 use super::Addresses;
 use crate::error::Error;
+use crate::fields::invalid;
 use futures::future::try_join;
+use tim_core::border::account::profile;
+use tim_core::conversation::{ChangeTimes, MemberState};
 use tim_core::id::{AccountId, ConversationId, Mid, Seq};
 use tim_federation::{Address, Transfer};
 use tim_store::MemberStateId;
@@ -42,6 +47,43 @@ impl Checkpoint {
             versions: versions.to_vec(),
         })
     }
+}
+
+/// Returns the versions that a repeated write names. Without a checkpoint, it precedes all changes.
+fn original_versions(text: &str) -> Result<Vec<u64>, Error> {
+    if text.is_empty() {
+        return Ok(Vec::new());
+    }
+    let checkpoint = Checkpoint::decode(text).ok_or_else(|| {
+        invalid(
+            "checkpoint",
+            "not one that a host has returned; pass an empty one",
+        )
+    })?;
+    Ok(checkpoint.versions)
+}
+
+/// Returns the original times of a repeated change in a conversation.
+pub(crate) fn change_times(text: &str) -> Result<ChangeTimes, Error> {
+    Ok(ChangeTimes::from_progress(&original_versions(text)?))
+}
+
+/// Gives the fields of an encoded profile the time of their original write.
+pub(crate) fn repeated_profile(given: &[u8], text: &str) -> Result<Vec<u8>, Error> {
+    let progress = original_versions(text)?.first().copied().unwrap_or(0);
+    Ok(profile::repeated(given, progress))
+}
+
+/// Returns the checkpoint that removes a conversation's present unread mark, if it has one.
+pub(crate) fn of_unmarking(state: &MemberState) -> Option<String> {
+    if !state.marked_unread.is_set {
+        return None;
+    }
+    let checkpoint = Checkpoint {
+        event: None,
+        versions: state.progress_of_unmarking().to_vec(),
+    };
+    checkpoint.encode()
 }
 
 impl Addresses {

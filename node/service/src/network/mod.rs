@@ -4,7 +4,7 @@
 //! is hosted for a partner cluster instead. Addresses of other clusters are *foreign*: their rows cache a
 //! profile and a key record.
 
-mod checkpoint;
+pub(crate) mod checkpoint;
 mod contacts;
 mod foreign;
 pub mod hosting;

@@ -113,11 +113,13 @@ impl Link {
 
     pub(crate) async fn mark_read(&self, id: &ConversationId) -> Result<()> {
         let name = id.clone();
-        let pending = move |state: &mut State| {
-            let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
-            Ok(listed.and_then(|listed| Some((listed.unsent_read_mid?, listed.removes_mark))))
-        };
-        let Some((mid, removes_mark)) = self.shared.with(pending).await? else {
+        let pending =
+            move |state: &mut State| {
+                let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
+                Ok(listed
+                    .and_then(|it| Some((it.unsent_read_mid?, it.removes_mark, it.mark_checkpoint.clone()))))
+            };
+        let Some((mid, removes_mark, checkpoint)) = self.shared.with(pending).await? else {
             return Ok(());
         };
         let chat = id.chat()?;
@@ -127,10 +129,10 @@ impl Link {
         };
         let mut is_mispredicted = false;
         if removes_mark {
-            is_mispredicted |= is_rejected(self.client().set_marked_unread(&chat, false).await)?;
+            is_mispredicted |= is_rejected(self.client().remove_unread_mark(&chat, checkpoint).await)?;
         }
         if mid > 0 {
-            is_mispredicted |= is_rejected(self.client().mark_read(&chat, mid).await)?;
+            is_mispredicted |= is_rejected(self.client().send_queued_read(&chat, mid).await)?;
         }
         let id = id.clone();
         let done = move |state: &mut State| state.finish_read(&id, mid, removes_mark, is_mispredicted);
@@ -258,11 +260,14 @@ fn apply_entry(state: &mut State, id: &ConversationId, entry: &TimConversation) 
     let unseen = &mut conversation.unseen_mentions;
     unseen.retain(|mention| Some(mention.read_mid) > old.unsent_read_mid);
     conversation.mentions = unseen.len() as u32;
+    // The user has not seen a mark that was set after the one that this device removes.
+    old.removes_mark &= old.mark_checkpoint.is_none() || old.mark_checkpoint == entry.checkpoint;
     conversation.is_marked_unread &= !old.removes_mark;
     state.edit(id)?.listed = Some(Listed {
         key: entry.key.clone(),
         conversation,
         peer_read_mid: entry.peer_read_mid,
+        mark_checkpoint: entry.checkpoint.clone(),
         is_withheld: false,
         ..old
     });
@@ -300,6 +305,29 @@ mod tests {
             )
             .unwrap();
             assert_eq!(key(&state, &id).is_some(), partial.is_some());
+        }
+    }
+
+    #[test]
+    fn queued_read_removes_only_the_mark_that_the_device_has_shown() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let mut state = State::open(&directory.path().join("store"), &[0; 32]).unwrap();
+        let id = ConversationId::Room {
+            room: "room".to_owned(),
+        };
+        let marked = |checkpoint: &str| TimConversation {
+            key: "key".to_owned(),
+            marked_unread: Some(true),
+            checkpoint: Some(checkpoint.to_owned()),
+            ..TimConversation::default()
+        };
+        apply_entry(&mut state, &id, &marked("shown")).unwrap();
+        state.mark_read(&id, END).unwrap();
+        for (checkpoint, is_removed) in [("shown", true), ("later", false)] {
+            apply_entry(&mut state, &id, &marked(checkpoint)).unwrap();
+            let listed = state.local.get(&id).unwrap().listed.as_ref().unwrap();
+            assert_eq!(listed.removes_mark, is_removed);
+            assert_eq!(listed.conversation.is_marked_unread, !is_removed);
         }
     }
 

@@ -96,6 +96,38 @@ impl Client {
         .await
     }
 
+    /// [`Self::mark_read`] for a read that may have waited in a queue. It removes no unread mark, because
+    /// another device may have set one since.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn send_queued_read(&self, chat: &Chat, mid: i64) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            mid: Some(mid),
+            checkpoint: Some(String::new()),
+            ..chat.request(op::READ)
+        })
+        .await
+    }
+
+    /// Removes the unread mark of the list entry that had this `checkpoint`, and keeps a later one. `None`
+    /// removes any.
+    ///
+    /// # Errors
+    /// As [`Self::call`].
+    pub async fn remove_unread_mark(
+        &self,
+        chat: &Chat,
+        checkpoint: Option<String>,
+    ) -> Result<(), RequestError> {
+        self.change(TimRequest {
+            marked_unread: Some(false),
+            checkpoint,
+            ..chat.request(op::PREFERENCES)
+        })
+        .await
+    }
+
     /// Returns the members' read positions.
     ///
     /// # Errors

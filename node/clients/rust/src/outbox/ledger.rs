@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tim_wire::extension::{TimOutbox, TimOutboxEvent, TimRequest};
+use tim_wire::extension::{TimOutbox, TimOutboxEvent, TimRequest, op};
 use tim_wire::{Encoding, TimNodes, WireStruct};
 
 use super::Waiting;
@@ -31,15 +31,52 @@ pub(super) enum Repeat {
 }
 
 impl Repeat {
+    /// Gives it the checkpoint that has followed its original, unless it has one. With an empty one, it
+    /// yields to every other change.
+    pub(super) fn dated(mut self, checkpoint: Option<&str>) -> Self {
+        let own = match &mut self {
+            Self::Call(request) => &mut request.checkpoint,
+            Self::Profile(nodes) => &mut nodes.checkpoint,
+        };
+        own.get_or_insert_with(|| checkpoint.unwrap_or_default().to_owned());
+        self
+    }
+
+    /// Repeating such a write would also cover the messages that have arrived since.
+    pub(super) fn lacks_position(&self) -> bool {
+        matches!(self, Self::Call(request) if request.op == op::HIDE && request.mid.is_none())
+    }
+
+    pub(super) fn removes_device(&self) -> bool {
+        matches!(self, Self::Call(request) if request.op == op::REMOVE_DEVICE)
+    }
+
     /// Whether `earlier` has no effect once this is repeated.
     fn replaces(&self, earlier: &Self) -> bool {
         let (Self::Call(new), Self::Call(old)) = (self, earlier) else {
-            return self == earlier;
+            return false;
         };
         (&new.op, &new.device) == (&old.op, &old.device)
             && new.mid >= old.mid
             && new.pinned.is_some() >= old.pinned.is_some()
             && new.muted.is_some() >= old.muted.is_some()
+            && new.marked_unread.is_some() >= old.marked_unread.is_some()
+    }
+}
+
+/// A write that a host has just confirmed.
+#[derive(Clone, Copy)]
+pub(super) enum Confirmed<'a> {
+    New(&'a Repeat),
+    /// It may be older than the writes that the device has made at this host.
+    HandedOver(&'a Repeat),
+}
+
+impl<'a> Confirmed<'a> {
+    pub(super) const fn repeat(self) -> &'a Repeat {
+        match self {
+            Self::New(repeat) | Self::HandedOver(repeat) => repeat,
+        }
     }
 }
 
@@ -212,10 +249,17 @@ impl Ledger {
         });
     }
 
-    pub(super) fn add(&mut self, place: &Place, chat: Option<&Chat>, repeat: Repeat, now_ms: u64) {
-        self.change(&self.held(place, chat), |entry| {
+    /// Keeps a write if the other host lacks it. `outbox` is the first response after the write.
+    pub(super) fn add(&mut self, held: &Entry, write: Confirmed<'_>, outbox: &TimOutbox, now_ms: u64) {
+        if !outbox.lacks_state {
+            return;
+        }
+        let is_new = matches!(write, Confirmed::New(_));
+        let repeat = write.repeat().clone().dated(outbox.checkpoint.as_deref());
+        self.change(held, |entry| {
             entry.changed_ms = now_ms;
-            entry.repeats.retain(|earlier| !repeat.replaces(earlier));
+            let is_outdated = |earlier: &Repeat| *earlier == repeat || (is_new && repeat.replaces(earlier));
+            entry.repeats.retain(|earlier| !is_outdated(earlier));
             entry.repeats.push(repeat);
             entry
                 .repeats
@@ -292,8 +336,44 @@ mod tests {
     fn read(mid: i64) -> Repeat {
         Repeat::Call(Box::new(TimRequest {
             mid: Some(mid),
+            checkpoint: Some("c".to_owned()),
             ..bob().request("read")
         }))
+    }
+
+    fn add(ledger: &mut Ledger, chat: Option<&Chat>, write: Confirmed<'_>, checkpoint: &str) {
+        let outbox = TimOutbox {
+            lacks_state: true,
+            checkpoint: Some(checkpoint.to_owned()),
+            ..TimOutbox::default()
+        };
+        ledger.add(&ledger.held(&HOME, chat), write, &outbox, 9);
+    }
+
+    #[test]
+    fn write_keeps_its_first_checkpoint_and_only_a_new_one_replaces_others() {
+        let preferences = |muted, marked_unread| {
+            Repeat::Call(Box::new(TimRequest {
+                muted,
+                marked_unread,
+                ..bob().request(op::PREFERENCES)
+            }))
+        };
+        let mark = preferences(None, Some(true));
+        let mute = preferences(Some(true), None);
+        let unmute = preferences(Some(false), None);
+        let old = mute.clone().dated(Some("0"));
+        let mut ledger = Ledger::default();
+        for (write, checkpoint) in [
+            (Confirmed::New(&mark), "1"),
+            (Confirmed::New(&mute), "2"),
+            (Confirmed::New(&unmute), "3"),
+            (Confirmed::HandedOver(&old), "4"),
+        ] {
+            add(&mut ledger, Some(&bob()), write, checkpoint);
+        }
+        let expected = [mark.dated(Some("1")), unmute.dated(Some("3")), old];
+        assert_eq!(ledger.entries[0].repeats, expected);
     }
 
     #[test]
@@ -302,7 +382,7 @@ mod tests {
         ledger.update(&ledger.held(&HOME, Some(&bob())), owed(Some(1), 1..3, 1), 0);
         let before = ledger.held(&HOME, Some(&bob()));
         ledger.update(&before, owed(Some(2), 3..4, 1), 0);
-        ledger.add(&HOME, Some(&bob()), read(5), 0);
+        add(&mut ledger, Some(&bob()), Confirmed::New(&read(5)), "c");
         assert_eq!(ledger.waiting()[0].first_mid, Some(102));
         ledger.update(&before, owed(None, [], 1), 0);
         assert_eq!(ledger.waiting()[0].first_mid, Some(103));
@@ -330,16 +410,18 @@ mod tests {
         let mut ledger = Ledger::default();
         ledger.update(&ledger.held(&HOME, Some(&bob())), owed(Some(1), 1..3, 4), 9);
         for mid in [1, 3, 2] {
-            ledger.add(&HOME, Some(&bob()), read(mid), 9);
+            add(&mut ledger, Some(&bob()), Confirmed::New(&read(mid)), "c");
         }
-        ledger.add(&HOME, None, Repeat::Profile(Box::default()), 9);
+        let profile = Repeat::Profile(Box::default());
+        add(&mut ledger, None, Confirmed::New(&profile), "c");
         assert_eq!(ledger.entries[0].repeats, [read(3), read(2)]);
         let stored = concat!(
             r#"{"entries":[{"changedMs":9,"epoch":7,"events":[{"data":"AQEBAQ==","mid":101,"position":1},"#,
             r#"{"data":"AQEBAQ==","mid":102,"position":2}],"peer":"bob","repeats":["#,
-            r#"{"id":0,"mid":3,"op":"read","peer":"bob"},{"id":0,"mid":2,"op":"read","peer":"bob"}],"#,
+            r#"{"checkpoint":"c","id":0,"mid":3,"op":"read","peer":"bob"},"#,
+            r#"{"checkpoint":"c","id":0,"mid":2,"op":"read","peer":"bob"}],"#,
             r#""room":null,"url":""},{"changedMs":9,"epoch":7,"events":[],"peer":null,"#,
-            r#""repeats":[{"ntype":0}],"room":null,"url":""}]}"#,
+            r#""repeats":[{"checkpoint":"c","ntype":0}],"room":null,"url":""}]}"#,
         );
         assert_eq!(String::from_utf8(ledger.to_bytes()).unwrap(), stored);
         assert_eq!(Ledger::parse(&ledger.to_bytes()), Some(ledger));

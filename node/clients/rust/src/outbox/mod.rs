@@ -14,7 +14,7 @@ use tim_wire::Command;
 use tim_wire::extension::{TimOutbox, TimRequest, op};
 use tokio::sync::watch;
 
-use self::ledger::{Entry, Ledger, Place, Repeat};
+use self::ledger::{Confirmed, Entry, Ledger, Place, Repeat};
 use crate::encryption::{Retries, Storage, wall_ms};
 use crate::messenger::Chat;
 use crate::partner::{Partner, lock};
@@ -135,7 +135,7 @@ impl Courier<'_> {
     #[tim_macros::boxed]
     async fn poll(&self, login: &Login, held: &Entry) {
         let outcome = self
-            .exchange(login, held.chat.as_ref(), Some(i64::MAX), Vec::new())
+            .exchange(login, held.chat.as_ref(), Some(i64::MAX), Vec::new(), None)
             .await;
         if outcome.is_err_and(|error| is_final(&error)) {
             // The host will never report on this entry.
@@ -195,8 +195,8 @@ impl Courier<'_> {
         let has_events = self.store_events(login, held).await.is_ok();
         let mut done = Vec::new();
         for repeat in &held.repeats {
-            match self.repeat(login, repeat).await {
-                Ok(()) => self.keep_request(login, chat, repeat.clone()).await,
+            match self.repeat(login, chat, repeat).await {
+                Ok(()) => {}
                 Err(error) if has_events && is_final(&error) => {}
                 Err(_) => break,
             }
@@ -224,14 +224,22 @@ impl Courier<'_> {
                 bytes += event.len();
                 batch.push(event);
             }
-            self.exchange(login, held.chat.as_ref(), None, batch).await?;
+            self.exchange(login, held.chat.as_ref(), None, batch, None)
+                .await?;
         }
         Ok(())
     }
 
-    async fn repeat(&self, login: &Login, repeat: &Repeat) -> Result<(), RequestError> {
-        match repeat {
-            Repeat::Call(request) => self.client.call_directly((**request).clone()).await.map(drop),
+    /// Repeats a write, and keeps it until the other host has it.
+    #[tim_macros::boxed]
+    async fn repeat(&self, login: &Login, chat: Option<&Chat>, saved: &Repeat) -> Result<(), RequestError> {
+        if saved.lacks_position() {
+            return Ok(());
+        }
+        // Version 0.8.0 has saved no checkpoints.
+        let repeat = saved.clone().dated(None);
+        match &repeat {
+            Repeat::Call(request) => drop(self.client.call_directly((**request).clone()).await?),
             Repeat::Profile(nodes) => {
                 let sent = async {
                     self.client
@@ -239,18 +247,29 @@ impl Courier<'_> {
                         .await
                 };
                 sent.await.map_err(|_| RequestError::Disconnected)?;
-                // The response follows the change.
-                self.exchange(login, None, None, Vec::new()).await
             }
         }
+        // The response follows the change.
+        self.keep_request(login, chat, Confirmed::HandedOver(&repeat))
+            .await
     }
 
-    /// Fetches and saves the events of a write. It fails once the `login` that confirmed it has ended.
+    /// Saves a write: `repeat` with its checkpoint, or else its events. It fails once the `login` that
+    /// confirmed the write has ended.
     #[tim_macros::boxed]
-    async fn keep_events(&self, login: &Login, chat: Option<&Chat>) -> Result<(), RequestError> {
+    async fn keep(
+        &self,
+        login: &Login,
+        chat: Option<&Chat>,
+        repeat: Option<&Repeat>,
+    ) -> Result<(), RequestError> {
         let mut retries = Retries::new();
         loop {
-            match self.exchange(login, chat, None, Vec::new()).await {
+            let outcome = match repeat {
+                Some(repeat) => self.keep_request(login, chat, Confirmed::New(repeat)).await,
+                None => self.exchange(login, chat, None, Vec::new(), None).await,
+            };
+            match outcome {
                 // The write is stored, so a refusal to return its events must not fail it.
                 Err(error) if is_final(&error) => return Ok(()),
                 Err(RequestError::Rejected(_)) if retries.wait().await => {}
@@ -259,14 +278,33 @@ impl Courier<'_> {
         }
     }
 
-    async fn keep_request(&self, login: &Login, chat: Option<&Chat>, repeat: Repeat) {
-        let add = |ledger: &mut Ledger| ledger.add(&login.place, chat, repeat, wall_ms());
+    #[tim_macros::boxed]
+    async fn keep_request(
+        &self,
+        login: &Login,
+        chat: Option<&Chat>,
+        write: Confirmed<'_>,
+    ) -> Result<(), RequestError> {
+        let position = Some(i64::MAX);
+        if !write.repeat().removes_device() {
+            return self
+                .exchange(login, chat, position, Vec::new(), Some(write))
+                .await;
+        }
+        // A removal needs no time, and it may have ended this session.
+        let owed = TimOutbox {
+            lacks_state: true,
+            ..TimOutbox::default()
+        };
+        let add = |ledger: &mut Ledger| ledger.add(&ledger.held(&login.place, chat), write, &owed, wall_ms());
         self.partner.outbox.change(add).await;
-        // For a checkpoint that covers the write. If this fails, the next poll gets one.
-        self.exchange(login, chat, Some(i64::MAX), Vec::new()).await.ok();
+        // For a checkpoint that covers it. If this fails, the next poll gets one.
+        self.exchange(login, chat, position, Vec::new(), None).await.ok();
+        Ok(())
     }
 
-    /// Sends `events`, and applies the response. `position` defaults to that of the last kept event.
+    /// Sends `events`, and applies the response, which dates `write`. `position` defaults to that of the last
+    /// kept event.
     #[tim_macros::boxed]
     async fn exchange(
         &self,
@@ -274,6 +312,7 @@ impl Courier<'_> {
         chat: Option<&Chat>,
         position: Option<i64>,
         events: Vec<Bytes>,
+        write: Option<Confirmed<'_>>,
     ) -> Result<(), RequestError> {
         let outbox = &self.partner.outbox;
         loop {
@@ -292,9 +331,13 @@ impl Courier<'_> {
             let owed = response?.outbox.unwrap_or_default();
             // The next request then starts a new entry, which has no checkpoint.
             let is_lost = owed.lost == Some(true) && held.checkpoint.is_some();
-            outbox
-                .change(|ledger| ledger.update(&held, owed, wall_ms()))
-                .await;
+            let apply = |ledger: &mut Ledger| {
+                if let Some(write) = write {
+                    ledger.add(&held, write, &owed, wall_ms());
+                }
+                ledger.update(&held, owed, wall_ms());
+            };
+            outbox.change(apply).await;
             if !is_lost {
                 return Ok(());
             }

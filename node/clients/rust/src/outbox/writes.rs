@@ -20,13 +20,6 @@ const EVENT_OPERATIONS: [&str; 7] = [
     op::CONFIGURE_ROOM,
     op::CONTINUE_ROOM,
 ];
-const REPEATED_OPERATIONS: [&str; 5] = [
-    op::READ,
-    op::PREFERENCES,
-    op::HIDE,
-    op::CLEAR_HISTORY,
-    op::REMOVE_DEVICE,
-];
 
 impl Courier<'_> {
     /// An echo counts once the message's event is kept. Without that, the message is resent as if the echo
@@ -41,7 +34,7 @@ impl Courier<'_> {
         loop {
             let login = self.hand_over_once().await;
             match self.client.send_directly(message.clone()).await {
-                Ok(echo) => match self.keep_events(&login, chat.as_ref()).await {
+                Ok(echo) => match self.keep(&login, chat.as_ref(), None).await {
                     Ok(()) => return Ok(echo),
                     Err(RequestError::Closed) => return Err(SendError::Closed),
                     Err(_) => earlier = Some(echo),
@@ -60,21 +53,41 @@ impl Courier<'_> {
     }
 
     #[tim_macros::boxed]
-    pub(crate) async fn call(&self, request: TimRequest) -> Result<TimResponse, RequestError> {
+    pub(crate) async fn call(&self, mut request: TimRequest) -> Result<TimResponse, RequestError> {
         let login = self.hand_over_once().await;
         let chat = Chat::named(request.peer.clone(), request.room.clone());
+        if request.op == op::HIDE
+            && request.mid.is_none()
+            && let Some(chat) = &chat
+        {
+            request.mid = self.newest_mid(chat).await?;
+        }
         let adds_events = EVENT_OPERATIONS.contains(&request.op.as_str());
-        let is_repeated = REPEATED_OPERATIONS.contains(&request.op.as_str());
+        let is_repeated = op::REPEATED.contains(&request.op.as_str());
         let repeat = is_repeated.then(|| Repeat::Call(Box::new(request.clone())));
         let response = self.client.call_directly(request).await?;
         if let Some(repeat) = repeat {
-            self.keep_request(&login, chat.as_ref(), repeat).await;
+            self.keep(&login, chat.as_ref(), Some(&repeat)).await?;
         } else if adds_events {
             for chat in chat.into_iter().chain(response.room.clone().map(Chat::Room)) {
-                self.keep_events(&login, Some(&chat)).await?;
+                self.keep(&login, Some(&chat), None).await?;
             }
         }
         Ok(response)
+    }
+
+    /// Returns the position of a `hide`, so that a repetition covers the same messages.
+    #[tim_macros::boxed]
+    async fn newest_mid(&self, chat: &Chat) -> Result<Option<i64>, RequestError> {
+        let request = TimRequest {
+            limit: Some(1),
+            ..chat.request(op::HISTORY)
+        };
+        let messages = self.client.call_directly(request).await?.messages;
+        Ok(messages
+            .unwrap_or_default()
+            .first()
+            .and_then(|item| item.message.mid))
     }
 
     /// A new room has no ID yet. Its creation is kept with its first member list.
@@ -94,7 +107,7 @@ impl Courier<'_> {
             _ => return Ok(()),
         };
         // The server runs this request after the earlier writes of the connection.
-        self.keep_events(&login, Some(&chat)).await.map_err(unconfirmed)
+        self.keep(&login, Some(&chat), None).await.map_err(unconfirmed)
     }
 
     #[tim_macros::boxed]
@@ -103,11 +116,13 @@ impl Courier<'_> {
         (self.client.send_frame(self.client.frame(Command::Nodes, nodes)?)).await?;
         if nodes.ntype == node_kind::MODIFY_USER {
             let repeat = Repeat::Profile(Box::new(nodes.clone()));
-            self.keep_request(&login, None, repeat).await;
+            self.keep(&login, None, Some(&repeat))
+                .await
+                .map_err(unconfirmed)?;
         } else if nodes.ntype == node_kind::MODIFY_ROOM {
             for (room, _) in nodes.roommap.iter().flatten() {
                 let chat = Chat::Room(room.clone());
-                self.keep_events(&login, Some(&chat)).await.map_err(unconfirmed)?;
+                self.keep(&login, Some(&chat), None).await.map_err(unconfirmed)?;
             }
         }
         Ok(())

@@ -14,6 +14,8 @@ export interface ReadRecord {
   rewindEpoch: number;
   /** Set if it also clears `markedUnread`, which the server does only for a position that advances. */
   clearsMark?: boolean;
+  /** The server's name for that mark. */
+  checkpoint?: string;
 }
 
 export interface PushRecord {
@@ -51,16 +53,17 @@ export class Deferred {
   }
 
   restore(chat: Chat, record: ReadRecord): void {
-    void this.#sendRead(chat, record);
+    void this.#sendRead(chat, record, true);
   }
 
   async markRead(chat: Chat, mid: number): Promise<void> {
     const [{ conversation, rewindEpoch, summary }, pending] = [chat, this.#reads.get(chat)?.record];
     const [known, clearsMark] = [pending?.rewindEpoch === rewindEpoch ? pending : undefined, summary?.markedUnread];
     if (known && known.mid >= mid && (known.clearsMark || !clearsMark)) return;
-    const record = { conversation, mid: Math.max(mid, known?.mid ?? 0), rewindEpoch, clearsMark };
+    const checkpoint = this.#host.client.syncedList().wireOf(conversation)?.checkpoint;
+    const record = { conversation, mid: Math.max(mid, known?.mid ?? 0), rewindEpoch, clearsMark, checkpoint };
     this.#host.store.set(Key.read(chat.id), record);
-    const sent = this.#sendRead(chat, record);
+    const sent = this.#sendRead(chat, record, !this.#host.login());
     this.#sent.set(chat, sent);
     this.#host.changed(chat);
     await Promise.all([sent, this.#host.store.flush()]);
@@ -127,15 +130,19 @@ export class Deferred {
     return this.#start(Key.push, () => this.#host.client.registerPush(provider, address));
   }
 
-  #sendRead(chat: Chat, record: ReadRecord): Promise<void> {
+  /** A read that has waited must not remove an unread mark that another device has set since. */
+  #sendRead(chat: Chat, record: ReadRecord, isQueued: boolean): Promise<void> {
     const { client, store } = this.#host;
+    let hasWaited = isQueued;
     this.#reads.set(chat, { record });
     return this.#start(Key.read(chat.id), async () => {
+      const [ofRead, ofMark] = hasWaited ? ["", record.checkpoint] : [];
+      hasWaited = true;
       try {
         // After a rewind, its `mid` may name an unread message.
         if (record.mid && record.rewindEpoch === client.rewindEpoch)
-          await client.markRead(chat.conversation, record.mid);
-        if (record.clearsMark) await client.setPreferences(chat.conversation, { markedUnread: false });
+          await client.markRead(chat.conversation, record.mid, ofRead);
+        if (record.clearsMark) await client.setPreferences(chat.conversation, { markedUnread: false }, ofMark);
       } catch (error) {
         // A refusal, as after leaving a room, leaves nothing to do.
         if (isTransient(error) || client.state === "closed") throw error;

@@ -119,7 +119,7 @@ impl<'a> Fields<'a> {
 /// a user cannot prevent it by filling the profile.
 ///
 /// Pass `stamping` if the account is replicated. Every given field is then written, even if it has that value
-/// here, because it may have a concurrent change to override.
+/// here, because it may have a concurrent change to override. A [`repeated`] one yields to a later write.
 #[must_use]
 pub fn update(stored: &[u8], given: &[u8], stamping: Option<(&mut Stamps, Writer)>) -> Option<Vec<u8>> {
     let mut before = Stamp::default();
@@ -130,10 +130,22 @@ pub fn update(stored: &[u8], given: &[u8], stamping: Option<(&mut Stamps, Writer
         after = stamps.profile;
     }
     let mut fields = Fields::decode(stored, before).unwrap_or_default();
-    fields
-        .0
-        .extend(Fields::decode(given, after).unwrap_or_default().0);
+    for (id, field) in Fields::decode(given, after).unwrap_or_default().0 {
+        if fields.0.get(&id).is_none_or(|held| held.stamp <= field.stamp) {
+            fields.0.insert(id, field);
+        }
+    }
     (fields.fits() || attested::is_attestation(given)).then(|| fields.encode(after))
+}
+
+/// Returns the argument of [`update`] that repeats `given`. `progress` is the profile's number in
+/// [`Stamps::progress`] after the original write.
+#[must_use]
+pub fn repeated(given: &[u8], progress: u64) -> Vec<u8> {
+    // The number may be that of another write that followed at once, which must win the merge.
+    let stamp = Stamp(progress.saturating_sub(1));
+    let fields = Fields::decode(given, stamp).unwrap_or_default();
+    fields.encode(Stamp(u64::MAX))
 }
 
 /// Returns the nickname of a stored profile, or else its name.

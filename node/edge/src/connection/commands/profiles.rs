@@ -169,9 +169,14 @@ fn change(connection: &mut Connection, nodes: TimNodes) -> Result<(), Refusal> {
         let detail = "nodes.usermap: must contain exactly one profile, the caller's own".to_owned();
         return Err(Refusal::field(ErrorCode::Parameters, detail));
     };
+    let checkpoint = nodes.checkpoint;
     connection.call(
         "changeProfile",
-        |service, principal| async move { service.update_own_profile(&principal, &given).await },
+        |service, principal| async move {
+            service
+                .update_own_profile(&principal, &given, checkpoint.as_deref())
+                .await
+        },
         |connection, changed| match changed {
             Err(error) => Refusal::from(error).answer(connection, Command::Nodes.tim_type()),
             Ok(()) => {

@@ -154,7 +154,6 @@ pub(in crate::access) fn of_request(
         settings: _,
         events: _,
         position: _,
-        checkpoint: _,
         // Mailboxes belong to no account.
         mailbox: _,
         // A mention reaches only a reader of the message.
@@ -167,6 +166,7 @@ pub(in crate::access) fn of_request(
         pinned: _,
         muted: _,
         marked_unread: _,
+        checkpoint: _,
         seconds: _,
         closed: _,
         history_hidden: _,

@@ -137,7 +137,9 @@ wire_struct! {
         optional 71 "position" position: i64,
         /// `preferences`: whether the conversation is marked as unread.
         optional 72 "markedUnread" marked_unread: bool,
-        /// `outbox`: the `checkpoint` of the latest response for the same conversation.
+        /// `outbox`: the `checkpoint` of the latest response for the same conversation. `read`,
+        /// `preferences`, `hide`: the one that followed the original of this request, which then yields to
+        /// later changes. An empty one precedes all changes.
         optional 73 "checkpoint" checkpoint: String,
         /// `putKeys`: those of `displaced` whose vaults the new one includes.
         optional 74 "merged" merged: Vec<String>,
@@ -161,6 +163,9 @@ pub mod report {
 
 pub mod op {
     //! Values of `TimRequest.op`.
+
+    /// The writes that are no events, which a device's outbox therefore repeats at its address's other host.
+    pub const REPEATED: [&str; 5] = [READ, PREFERENCES, HIDE, CLEAR_HISTORY, REMOVE_DEVICE];
 
     /// Declares a constant for each operation, and the list of all.
     macro_rules! operations {

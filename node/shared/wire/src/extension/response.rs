@@ -180,6 +180,9 @@ wire_struct! {
         optional 32 "extendTruncated" extend_truncated: bool,
         /// Set if the backend has archived the room.
         optional 33 "archived" archived: bool,
+        /// With `markedUnread`: the `checkpoint` for a `preferences` that removes this mark, and no later
+        /// one.
+        optional 40 "checkpoint" checkpoint: String,
     }
 }
 

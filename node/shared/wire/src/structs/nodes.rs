@@ -20,6 +20,8 @@ wire_struct! {
         optional 4 "roommap" roommap: BTreeMap<String, TimRoomBean>,
         /// The room a list of members belongs to.
         optional 5 "node" node: String,
+        /// TimCluster only: makes a change of the profile a repetition, as in a `TimRequest`.
+        optional 100 "checkpoint" checkpoint: String,
     }
 }
 

@@ -355,6 +355,7 @@ fn lists_and_data() {
             .into(),
         ),
         node: text("node"),
+        checkpoint: None,
     };
     // The topic is field 4 of the room, and the first that is set.
     is_written_as(
