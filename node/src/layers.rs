@@ -1,6 +1,7 @@
 //! The running node: the layers, and the parts that start, watch and stop them.
 
 use crate::drain::DrainControl;
+use parking_lot::Mutex;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -17,6 +18,7 @@ use tim_node_service::packing::Tallies;
 use tim_node_service::presence_notifier::PresenceNotifier;
 use tim_node_service::retention::ScanStats;
 use tim_node_service::webhooks::Webhooks;
+use tim_status::snapshot::Snapshot;
 use tokio::time::Instant;
 
 /// Dereferences to its [`Runtime`]. No other crate sees it.
@@ -43,6 +45,8 @@ pub(crate) struct Layers {
     pub(crate) federation: Option<Federation>,
     pub(crate) drain: DrainControl,
     pub(crate) balancing: Arc<crate::balance::Balancing>,
+    /// The last snapshot from the operator or supervisor, and when it arrived.
+    pub(crate) snapshot: Mutex<Option<(Snapshot, Instant)>>,
     pub(crate) rebalancing: Arc<crate::rebalance::Rebalancing>,
     pub(crate) repartitions: crate::repartition::Recorders,
     pub(crate) backups: tim_backup::Jobs,

@@ -78,7 +78,13 @@ impl Control {
 
 #[tim_macros::boxed_impl]
 impl NodeControl for Control {
-    async fn status(&self, _: Request<api::StatusRequest>) -> Result<Response<api::StatusReply>, Status> {
+    async fn status(
+        &self,
+        request: Request<api::StatusRequest>,
+    ) -> Result<Response<api::StatusReply>, Status> {
+        if let Some(snapshot) = tim_status::snapshot::Snapshot::from_request(request.get_ref()) {
+            *self.0.snapshot.lock() = Some((snapshot, tokio::time::Instant::now()));
+        }
         Ok(Response::new(self.status_reply()))
     }
 

@@ -13,14 +13,16 @@ use tim_config::NodeConfig;
 use tim_core::id::NodeName;
 use tim_core::placement::SLOT_COUNT;
 use tim_node_admin::overview::{
-    ClusterOverview, DatabaseOverview, Diagnosis, NodeOverview, NodeSummary, OverviewSource,
+    ClusterOverview, DatabaseOverview, Diagnosis, Health, NodeOverview, NodeSummary, OverviewSource,
     PartitionOverview, RebalanceOverview, RepartitionOverview, RewindOverview, SlowRequestOverview,
     SlowWaitOverview, Traffic,
 };
 use tim_node_admin::refill::{RefillProgress, RefillRequest};
 use tim_node_runtime::clock;
 use tim_node_runtime::peers::caller;
-use tim_proto::control::v1::{Advice, RebalanceRequest, RebalanceStatus, RewindStatus, SlowRequest};
+use tim_proto::control::v1::{
+    Advice, Cause, RebalanceRequest, RebalanceStatus, RewindStatus, SlowRequest, StatusReply,
+};
 use tim_proto::peer::v1::overview_server::{Overview, OverviewServer};
 use tim_proto::peer::v1::{
     DatabaseUseReply, DatabaseUseRequest, Dependency, NodeProblem, NodeSummaryReply, NodeSummaryRequest,
@@ -28,6 +30,8 @@ use tim_proto::peer::v1::{
     WatchCutoffsRequest,
 };
 use tim_proto::rewind;
+use tim_status::snapshot::Snapshot;
+use tim_status::verdict;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::{Request, Response};
@@ -127,6 +131,7 @@ pub(crate) fn protections(config: &NodeConfig) -> Vec<u32> {
 
 fn own_summary(node: &Layers) -> NodeSummaryReply {
     let status = status::collect(node);
+    let whole = status.clone().into();
     let problems = status.causes.into_iter().map(|cause| NodeProblem {
         code: cause.code,
         detail: cause.observed,
@@ -145,6 +150,7 @@ fn own_summary(node: &Layers) -> NodeSummaryReply {
         capacity: status.capacity.into_iter().map(Into::into).collect(),
         rewind: status.rewind.map(Into::into),
         slow_requests: status.slow_requests.into_iter().map(Into::into).collect(),
+        status: Some(whole),
     }
 }
 
@@ -234,7 +240,9 @@ async fn collect(node: &Layers) -> ClusterOverview {
         let leader = control.leader.as_ref().is_some_and(|(_, leader)| leader == name);
         node_overview(node, name, state, leader)
     });
-    let (nodes, replies): (_, Vec<NodeSummaryReply>) = join_all(nodes).await.into_iter().unzip();
+    let (nodes, replies): (Vec<NodeOverview>, Vec<NodeSummaryReply>) =
+        join_all(nodes).await.into_iter().unzip();
+    let snapshot = snapshot(node, &nodes, &replies);
     let peers = Vec::from_iter(replies.iter().flat_map(|reply| reply.data_centers.clone()));
     let latest_rewind = rewind::latest(replies.iter().filter_map(|reply| reply.rewind.as_ref()));
     let data_center = node.data_centers.as_deref();
@@ -256,7 +264,8 @@ async fn collect(node: &Layers) -> ClusterOverview {
     ClusterOverview {
         cluster_id: status.cluster_id,
         served_by: status.node,
-        nodes,
+        health: health(&snapshot),
+        nodes: listed(&snapshot, &nodes),
         partitions: partitions.collect(),
         databases: databases.collect(),
         repartition: latest_repartition(node),
@@ -265,6 +274,63 @@ async fn collect(node: &Layers) -> ClusterOverview {
         advice: advice(&replies),
         rewind: latest_rewind.and_then(rewind_overview),
     }
+}
+
+/// Combines the operator's or supervisor's last snapshot with the replies of the known `nodes`.
+fn snapshot(node: &Layers, nodes: &[NodeOverview], replies: &[NodeSummaryReply]) -> Snapshot {
+    let mut known = Vec::new();
+    for (overview, reply) in nodes.iter().zip(replies) {
+        let status = match &reply.status {
+            None if overview.summary.is_some() => Some(status_of_older_node(overview.state, reply)),
+            status => status.clone(),
+        };
+        known.push((overview.name.clone(), status));
+    }
+    let received = node.snapshot.lock().clone();
+    match received {
+        Some((snapshot, arrived)) => snapshot.completed(arrived.elapsed(), known),
+        None => Snapshot::unmanaged(node.config.node.cluster_id.clone(), known),
+    }
+}
+
+/// A node of version 0.8 sends only its summary. Without this, it would count as failed during an upgrade.
+fn status_of_older_node(state: &str, reply: &NodeSummaryReply) -> StatusReply {
+    let state = if state == "notReady" { "serving" } else { state };
+    let causes = reply.problems.iter().map(|problem| Cause {
+        code: problem.code.clone(),
+        detail: problem.detail.clone(),
+    });
+    StatusReply {
+        state: tim_status::node_state(state).into(),
+        causes: causes.collect(),
+        ..StatusReply::default()
+    }
+}
+
+fn health(snapshot: &Snapshot) -> Health {
+    let assessment = verdict::judge(snapshot);
+    Health {
+        verdict: assessment.verdict.word(),
+        reason: assessment.reason,
+        meaning: assessment.meaning,
+        code: assessment.code,
+        serving: snapshot.serving().count(),
+        replicas: snapshot.replicas,
+    }
+}
+
+/// Returns a row for each node of the verdict, including wanted nodes that this one no longer knows.
+fn listed(snapshot: &Snapshot, known: &[NodeOverview]) -> Vec<NodeOverview> {
+    let rows = snapshot.nodes.iter().map(|node| {
+        let row = known.iter().find(|row| row.name == node.name);
+        row.cloned().unwrap_or_else(|| NodeOverview {
+            name: node.name.clone(),
+            state: "unreachable",
+            leader: false,
+            summary: None,
+        })
+    });
+    rows.collect()
 }
 
 fn rewind_overview(latest: &RewindStatus) -> Option<RewindOverview> {

@@ -83,13 +83,15 @@ impl NodeLinks {
         &self,
         trust: &OperatorTrust,
         nodes: &[NodeAddress],
+        request: &StatusRequest,
     ) -> HashMap<String, StatusReply> {
         let Ok(opened) = trust.open() else {
             return HashMap::new();
         };
         let opened = &opened;
         let cluster_id = trust.cluster_id.as_str();
-        let ask = move |node: NodeAddress| async move { self.status(opened, cluster_id, &node).await };
+        let ask =
+            move |node: NodeAddress| async move { self.status(opened, cluster_id, &node, request).await };
         self.poll(nodes, ask).await
     }
 
@@ -175,10 +177,16 @@ impl NodeLinks {
         }
     }
 
-    async fn status(&self, trust: &Trust, cluster_id: &str, node: &NodeAddress) -> Option<StatusReply> {
+    async fn status(
+        &self,
+        trust: &Trust,
+        cluster_id: &str,
+        node: &NodeAddress,
+        request: &StatusRequest,
+    ) -> Option<StatusReply> {
         let channel = self.channel(trust, cluster_id, node).await.ok()?;
         NodeControlClient::new(channel)
-            .status(StatusRequest {})
+            .status(request.clone())
             .await
             .ok()
             .map(tonic::Response::into_inner)

@@ -208,7 +208,7 @@ async fn nodes(
 ) -> (Vec<Node>, BTreeMap<String, NodeAddress>) {
     let addresses: Vec<NodeAddress> = snapshot.pods.values().filter_map(address).collect();
     let mut reports = match snapshot.secrets.operator_trust() {
-        Some(trust) => poll(context, cluster, &trust, &addresses).await,
+        Some(trust) => poll(context, cluster, snapshot, &trust, &addresses).await,
         None => HashMap::new(),
     };
     let mut nodes: Vec<Node> = snapshot
@@ -243,10 +243,13 @@ async fn nodes(
 async fn poll(
     context: &Context,
     cluster: &TimCluster,
+    snapshot: &Snapshot,
     trust: &OperatorTrust,
     addresses: &[NodeAddress],
 ) -> HashMap<String, NodeReport> {
-    let statuses = context.links.statuses(trust, addresses).await;
+    let nodes = tim_plan::snapshot::pod_nodes(cluster, &snapshot.pods, Timestamp::now());
+    let request = tim_plan::snapshot::of(cluster, nodes).to_request();
+    let statuses = context.links.statuses(trust, addresses, &request).await;
     let mut responsive = addresses.to_vec();
     responsive.retain(|node| statuses.contains_key(&node.uid));
     let mut balances = match control_api::balance_request(cluster) {

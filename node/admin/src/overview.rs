@@ -64,7 +64,10 @@ pub struct ClusterOverview {
     pub cluster_id: String,
     /// The node that collected this overview.
     pub served_by: String,
-    /// Live nodes, and failed nodes that are still members of the control group.
+    /// The verdict of `tim status`.
+    pub health: Health,
+    /// The wanted nodes, and others that still run. Without an operator or `tim up`, a failed node is listed
+    /// for ten minutes.
     pub nodes: Vec<NodeOverview>,
     /// The slot map, in slot order.
     pub partitions: Vec<PartitionOverview>,
@@ -81,6 +84,23 @@ pub struct ClusterOverview {
     pub advice: Vec<Diagnosis>,
     /// The latest rewind that any node knows. Null after a week, if it is repaired and confirmed.
     pub rewind: Option<RewindOverview>,
+}
+
+/// The cluster's overall health.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct Health {
+    /// `HEALTHY`, `PROGRESSING`, `DEGRADED`, `UNAVAILABLE`, `PAUSED` or `UNKNOWN`.
+    pub verdict: &'static str,
+    /// The reason for the verdict.
+    pub reason: String,
+    /// The effect on users.
+    pub meaning: String,
+    /// The error code of the cause, if any.
+    pub code: Option<String>,
+    /// The number of serving nodes.
+    pub serving: usize,
+    /// The wanted number of nodes.
+    pub replicas: u32,
 }
 
 /// A restore, or a failover that may have lost commits.
@@ -263,7 +283,7 @@ pub struct RepartitionOverview {
     pub source: String,
     /// Database that the slots move to.
     pub target: String,
-    /// Overall progress, from 0 to 100.
+    /// The percentage of rows copied. It reaches 100 when the copy is complete.
     pub percent: u32,
     /// Rows copied so far.
     pub rows_copied: u64,

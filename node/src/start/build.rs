@@ -162,6 +162,7 @@ pub(super) async fn build(
     let edge = Arc::new(Edge::new(Arc::clone(&service), Arc::clone(&presence_notifier))?);
     let node = Arc::new(Layers {
         balancing: Arc::default(),
+        snapshot: parking_lot::Mutex::default(),
         rebalancing: crate::rebalance::Rebalancing::new(&runtime, &edge.admission),
         edge,
         border: Border::new(&service).map(|border| BorderLink::new(border, control.status())),

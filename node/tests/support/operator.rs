@@ -40,7 +40,11 @@ pub async fn connect_in(cluster: &TestCluster, id: &str, index: usize) -> NodeCo
 /// Returns whether the code or the detail of any of a node's security advice contains `text`.
 pub async fn is_advised(cluster: &TestCluster, index: usize, text: &str) -> bool {
     let mut control = connect(cluster, index).await;
-    let status = control.status(StatusRequest {}).await.unwrap().into_inner();
+    let status = control
+        .status(StatusRequest::default())
+        .await
+        .unwrap()
+        .into_inner();
     let advice = status.security.unwrap().advice;
     advice
         .iter()

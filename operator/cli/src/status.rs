@@ -1,7 +1,7 @@
 //! The model behind `tim status`, for both local and Kubernetes clusters.
 //!
-//! A target gathers an [`Observation`]. [`verdict::judge`] derives the verdict from that alone, never from an
-//! earlier phase. [`document`] is the machine-readable output, and [`screen`] the text.
+//! A target gathers an [`Observation`]. [`tim_status::verdict::judge`] derives the verdict from that alone,
+//! never from an earlier phase. [`document`] is the machine-readable output, and [`screen`] the text.
 
 pub mod advice;
 pub mod capacity;
@@ -13,11 +13,12 @@ pub mod jobs;
 pub mod managed;
 pub mod observation;
 pub mod rewind;
-pub mod room;
 pub mod screen;
 pub mod slow_requests;
 pub mod tasks;
-pub mod verdict;
+#[cfg(test)]
+pub(crate) mod tests;
 
-pub use document::{StatusDocument, Verdict};
+pub use document::StatusDocument;
 pub use observation::{Observation, RepartitionObservation};
+pub use tim_status::verdict::Verdict;

@@ -68,10 +68,11 @@ impl Controls {
         &self,
         node: &str,
         address: SocketAddr,
+        request: control::StatusRequest,
         limit: Duration,
     ) -> Result<StatusReply, ControlError> {
         self.call(node, address, limit, |mut client| async move {
-            client.status(control::StatusRequest {}).await
+            client.status(request).await
         })
         .await
     }

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tim_proto::control::v1::{BalanceReply, BalanceRequest, NodeState, StatusReply};
+use tim_proto::control::v1::{BalanceReply, BalanceRequest, NodeState, StatusReply, StatusRequest};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -34,11 +34,19 @@ pub struct StatusResponse {
     pub at: Instant,
 }
 
+/// What each poll sends.
+#[derive(Debug, Clone, Default)]
+pub struct Requests {
+    pub status: StatusRequest,
+    /// Follows the status request.
+    pub balance: Option<BalanceRequest>,
+}
+
 /// Polls nodes in the background.
 pub struct Poller {
     controls: Arc<Controls>,
     answers: Arc<Mutex<HashMap<String, StatusResponse>>>,
-    balance: Arc<Mutex<Option<BalanceRequest>>>,
+    requests: Arc<Mutex<Requests>>,
     tasks: HashMap<PollTarget, JoinHandle<()>>,
     news: Arc<Notify>,
 }
@@ -49,15 +57,15 @@ impl Poller {
         Self {
             controls,
             answers: Arc::default(),
-            balance: Arc::default(),
+            requests: Arc::default(),
             tasks: HashMap::new(),
             news,
         }
     }
 
-    /// Sets the request that follows each status request.
-    pub fn set_balance(&self, request: Option<BalanceRequest>) {
-        *self.balance.lock() = request;
+    /// Sets what the next polls send.
+    pub fn set_requests(&self, requests: Requests) {
+        *self.requests.lock() = requests;
     }
 
     /// Replaces the set of polled instances.
@@ -77,7 +85,7 @@ impl Poller {
                     self.controls.clone(),
                     asked.clone(),
                     self.answers.clone(),
-                    self.balance.clone(),
+                    self.requests.clone(),
                     self.news.clone(),
                 ));
                 self.tasks.insert(asked.clone(), task);
@@ -101,19 +109,22 @@ async fn ask(
     controls: Arc<Controls>,
     asked: PollTarget,
     answers: Arc<Mutex<HashMap<String, StatusResponse>>>,
-    balance: Arc<Mutex<Option<BalanceRequest>>>,
+    requests: Arc<Mutex<Requests>>,
     news: Arc<Notify>,
 ) {
     loop {
         let mut interval = INTERVAL_BUSY;
-        match controls.status(&asked.node, asked.address, ANSWER_MAX).await {
+        let Requests { status, balance } = requests.lock().clone();
+        match controls
+            .status(&asked.node, asked.address, status, ANSWER_MAX)
+            .await
+        {
             Ok(reply) => {
                 if reply.state() == NodeState::Serving {
                     interval = INTERVAL_CALM;
                 }
                 let at = Instant::now();
-                let request = balance.lock().clone();
-                let balance = match request {
+                let balance = match balance {
                     Some(request) => controls.balance(&asked.node, asked.address, request).await.ok(),
                     None => None,
                 };

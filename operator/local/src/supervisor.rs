@@ -29,9 +29,10 @@ use crate::file::FileError;
 use crate::launch::{Launcher, program_identity};
 use crate::lock::SupervisorLock;
 use crate::objects::{ObjectError, ObjectStore};
-use crate::poller::{PollTarget, Poller};
+use crate::poller::{PollTarget, Poller, Requests};
 use crate::runner::Runner;
 use crate::trust::{TrustFileError, TrustFiles};
+use crate::view::NodeView;
 use liveness::Liveness;
 use problems::Problems;
 use progress::Progress;
@@ -308,9 +309,9 @@ impl Supervisor {
             self.say(event);
         }
         let asked: Vec<PollTarget> = self.asked();
+        let requests = self.requests();
         if let Some(poller) = &mut self.poller {
-            let cluster = tim_plan::managed::effective(&self.cluster);
-            poller.set_balance(tim_plan::control_api::balance_request(&cluster));
+            poller.set_requests(requests);
             poller.watch(&asked);
         }
         any
@@ -328,6 +329,27 @@ impl Supervisor {
             if let Err(error) = self.runner.delete_volume(node) {
                 tracing::warn!(node, %error, "failed to delete the volume of a removed node");
             }
+        }
+    }
+
+    fn requests(&self) -> Requests {
+        let cluster = tim_plan::managed::effective(&self.cluster);
+        let mut nodes = Vec::new();
+        for node in self.runner.nodes() {
+            let view = NodeView {
+                name: node.name.clone(),
+                wanted: i64::from(node.ordinal) < i64::from(cluster.spec.replicas),
+                record: Some(node.record.clone()),
+                running: node.life().is_some(),
+                reply: None,
+            };
+            if view.wanted || view.running {
+                nodes.push(view.observation());
+            }
+        }
+        Requests {
+            status: tim_plan::snapshot::of(&cluster, nodes).to_request(),
+            balance: tim_plan::control_api::balance_request(&cluster),
         }
     }
 

@@ -12,7 +12,8 @@ use jiff::Timestamp;
 use std::time::Duration;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_plan::names;
-use tim_proto::control::v1::StatusReply;
+use tim_proto::control::v1::{StatusReply, StatusRequest};
+use tim_status::snapshot::NodeObservation;
 
 /// A snapshot of a cluster.
 #[derive(Debug, Clone)]
@@ -42,6 +43,24 @@ pub struct NodeView {
 }
 
 impl NodeView {
+    /// Returns the node as an input of the verdict.
+    pub fn observation(&self) -> NodeObservation {
+        let record = self.record.as_ref();
+        NodeObservation {
+            name: self.name.clone(),
+            wanted: self.wanted,
+            pid: self.pid(),
+            present: self.running,
+            pod_ready: false,
+            runs_for: self.runs_for(),
+            start_failure: record.and_then(|record| record.start_failure.clone()),
+            client_url: record.map(|record| record.client_url()),
+            admin_url: record.map(|record| record.admin_url()),
+            reply: self.reply.clone(),
+            silent_seconds: None,
+        }
+    }
+
     /// Returns the process ID while the node is running.
     pub fn pid(&self) -> Option<u32> {
         let record = self.record.as_ref().filter(|_| self.running)?;
@@ -95,7 +114,12 @@ async fn query(controls: Option<&Controls>, mut node: NodeView, answer_max: Dura
         return node;
     };
     let mut reply = controls
-        .status(&node.name, record.peer_address(), answer_max)
+        .status(
+            &node.name,
+            record.peer_address(),
+            StatusRequest::default(),
+            answer_max,
+        )
         .await
         .ok();
     // A node measures its own memory only on Linux.

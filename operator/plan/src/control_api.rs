@@ -243,12 +243,6 @@ pub fn sample_key(spec: &tim_crds::TimClusterSpec) -> String {
     crate::intent::hash(&(&spec.databases, &spec.partitioning))
 }
 
-/// See [`map_recency`](crate::observed::map_recency).
-pub fn recency(map: &control::PartitionMap) -> (u128, u64) {
-    let ranges = map.ranges.iter().map(|range| (range.from, range.epoch));
-    crate::observed::map_recency(ranges, map.version)
-}
-
 /// Returns the request that starts or estimates a repartition.
 pub fn start_request(start: &Start) -> StartRepartitionRequest {
     let request = &start.request;

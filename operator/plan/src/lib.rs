@@ -48,6 +48,7 @@ pub mod restore;
 pub mod restrictions;
 pub mod secret_files;
 pub mod short_forms;
+pub mod snapshot;
 pub mod steps;
 pub mod trust;
 

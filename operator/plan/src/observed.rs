@@ -8,7 +8,7 @@ use std::{
 use jiff::{SignedDuration, Timestamp};
 use tim_catalogue::Report;
 use tim_crds::{
-    SLOT_COUNT, TimBackup, TimCluster, TimRepartition,
+    TimBackup, TimCluster, TimRepartition,
     cluster::{DataCenterState, ListenerName},
     repartition::{Operation, RepartitionPhase},
 };
@@ -487,24 +487,10 @@ pub struct ReportedRange {
     pub epoch: u64,
 }
 
-/// Returns a key by which a newer partition map sorts higher, from each range's first slot and epoch.
-///
-/// Every change raises the epoch of some slots. The version only breaks ties, because concurrent repartitions
-/// can leave it unchanged.
-pub fn map_recency(ranges: impl Iterator<Item = (u32, u64)>, version: u64) -> (u128, u64) {
-    let mut ranges: Vec<(u32, u64)> = ranges.collect();
-    ranges.sort_unstable();
-    let ends = ranges.iter().skip(1).map(|next| next.0).chain([SLOT_COUNT]);
-    let weighted = ranges.iter().zip(ends);
-    let epochs =
-        weighted.map(|((from, epoch), until)| u128::from(*epoch) * u128::from(until.saturating_sub(*from)));
-    (epochs.sum(), version)
-}
-
 impl NodeReport {
-    /// See [`map_recency`].
+    /// See [`tim_status::snapshot::map_recency`].
     pub fn map_recency(&self) -> (u128, u64) {
-        map_recency(
+        tim_status::snapshot::map_recency(
             self.ranges.iter().map(|range| (range.from, range.epoch)),
             self.map_version,
         )

@@ -101,7 +101,8 @@ pub(super) async fn nodes(context: &Context, cluster: &TimCluster) -> Result<Opt
         .await
         .map_err(Failure::api("list pods"))?;
     let addresses: Vec<NodeAddress> = pods.items.iter().filter_map(observe::address).collect();
-    let mut replies = context.links.statuses(&trust, &addresses).await;
+    let request = tim_proto::control::v1::StatusRequest::default();
+    let mut replies = context.links.statuses(&trust, &addresses, &request).await;
     let mut answering: Vec<(NodeAddress, NodeReport)> = addresses
         .into_iter()
         .filter_map(|address| {

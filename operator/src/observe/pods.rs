@@ -15,6 +15,7 @@ use tim_plan::action::ObjectId;
 use tim_plan::names;
 use tim_plan::objects::{CONTAINER, RESTORE_CONTAINER};
 use tim_plan::observed::{Node, NodePhase, NodeReport, StartFailure, Termination, Warning};
+use tim_plan::snapshot::is_ready;
 
 /// Waiting reasons of a container whose image is unusable.
 const IMAGE_TROUBLE: [&str; 5] = [
@@ -93,17 +94,6 @@ fn phase(pod: &Pod) -> NodePhase {
         Some("Failed" | "Succeeded") => NodePhase::Failed,
         _ => NodePhase::Pending,
     }
-}
-
-fn is_ready(pod: &Pod) -> bool {
-    let conditions = pod
-        .status
-        .as_ref()
-        .and_then(|status| status.conditions.as_deref())
-        .unwrap_or_default();
-    conditions
-        .iter()
-        .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
 /// Returns the deadline and the machine of a pod that is being deleted.

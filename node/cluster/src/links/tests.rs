@@ -202,7 +202,7 @@ async fn node_with_another_secret_is_refused_on_every_call() {
         (Code::PermissionDenied, "refused")
     );
     let refused = NodeControlClient::new(channel)
-        .status(control::StatusRequest {})
+        .status(control::StatusRequest::default())
         .await
         .unwrap_err();
     assert_eq!(
@@ -221,7 +221,7 @@ async fn an_operator_calls_node_control_and_nothing_else() {
         .unwrap();
     // The test serves no `NodeControl`. Only a caller that may use it learns that it is missing.
     let status = NodeControlClient::new(channel.clone())
-        .status(control::StatusRequest {})
+        .status(control::StatusRequest::default())
         .await
         .unwrap_err();
     assert_eq!(status.code(), Code::Unimplemented);

@@ -3,6 +3,8 @@
 //! The node fills these types for both interfaces. The CLI parses them on Kubernetes, where it reads
 //! `/status` through the API server. Nodes of other versions have more or fewer fields, so unknown fields are
 //! ignored, missing ones have a default, and states are strings.
+//!
+//! [`verdict::judge`] derives the cluster's health from a [`snapshot::Snapshot`] of all nodes.
 
 #![allow(
     missing_docs,
@@ -15,9 +17,11 @@ mod federation;
 mod problems;
 mod process;
 mod slow_requests;
+pub mod snapshot;
 mod storage;
 #[cfg(test)]
 mod tests;
+pub mod verdict;
 
 pub use cluster::{Control, FeatureLevels, Member, Rebalance, View};
 pub use data_center::{DataCenter, DataCenterPeer};
@@ -27,6 +31,7 @@ pub use process::{Addresses, Certificate, Drain, FailingTask, Job};
 pub use slow_requests::{SlowRequest, SlowWait};
 pub use storage::{
     Database, PackedHistory, Partitions, Range, Repartition, Rewind, RewoundDatabase, StorageKey,
+    copying_percent,
 };
 
 use serde::{Deserialize, Serialize};

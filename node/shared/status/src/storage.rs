@@ -194,7 +194,7 @@ pub struct Repartition {
     pub until: u32,
     pub source_database: String,
     pub target_database: String,
-    /// Progress over all phases.
+    /// The percentage of rows copied. It reaches 100 when the copy is complete.
     pub percent: u32,
     pub rows_copied: u64,
     /// 0 until the copy begins.
@@ -217,4 +217,11 @@ pub struct Repartition {
     pub coordinator: Option<String>,
     pub term: u64,
     pub cancelling: bool,
+}
+
+/// Returns the progress of an unfinished copy. It stays below 100, because the total is an estimate.
+pub fn copying_percent(copied: u64, total: u64) -> u32 {
+    const PERCENT_MAX: u32 = 99;
+    let share = copied.saturating_mul(100) / total.max(1);
+    u32::try_from(share).unwrap_or(PERCENT_MAX).min(PERCENT_MAX)
 }

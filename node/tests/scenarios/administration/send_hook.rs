@@ -362,7 +362,11 @@ async fn hook_on_a_closed_port_raises_the_counters_of_a_canary() {
     it.cluster.until_text(0, "/status", "TIM-P130").await;
 
     let mut control = operator::connect(&it.cluster, 0).await;
-    let status = control.status(StatusRequest {}).await.unwrap().into_inner();
+    let status = control
+        .status(StatusRequest::default())
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!((status.n_messages_stored, status.n_messages_failed), (0, 1));
     assert_eq!((status.n_logins, status.n_logins_failed), (1, 0));
     assert_eq!(status.n_requests_failed, 1);

@@ -154,7 +154,11 @@ async fn lost_data_centre_is_retired_for_good() {
     sites.heal(EAST, WEST);
     until_readyz(&sites[EAST], 503, "TIM-N156").await;
     let mut control = operator::connect(&sites[WEST], 0).await;
-    let status = control.status(StatusRequest {}).await.unwrap().into_inner();
+    let status = control
+        .status(StatusRequest::default())
+        .await
+        .unwrap()
+        .into_inner();
     let status = status.data_center.unwrap();
     assert_eq!(
         (status.phase(), status.peers[0].state()),

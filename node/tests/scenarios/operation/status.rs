@@ -6,6 +6,7 @@ use crate::support::administered::Administered;
 use crate::support::{TestCluster, Wait, operator};
 use std::time::Duration;
 use tim_proto::control::v1::{DrainRequest, StatusReply, StatusRequest};
+use tim_status::snapshot::{NodeObservation, Snapshot};
 
 /// Removes what changes between two readings, and the advice, which the page omits.
 fn lasting(reply: StatusReply) -> StatusReply {
@@ -30,7 +31,15 @@ async fn status_page_converts_to_the_grpc_response() {
     cluster
         .until_status(0, "drained", |status| status["drain"]["done"] == true)
         .await;
-    let mut through_grpc = async || lasting(control.status(StatusRequest {}).await.unwrap().into_inner());
+    let mut through_grpc = async || {
+        lasting(
+            control
+                .status(StatusRequest::default())
+                .await
+                .unwrap()
+                .into_inner(),
+        )
+    };
     let mut wait = Wait::start();
     loop {
         let before = through_grpc().await;
@@ -53,6 +62,35 @@ async fn advice_needs_a_token() {
     assert!(overview["advice"].to_string().contains("TIM-N266"), "{overview}");
     let page = it.cluster.status(0).await;
     assert!(!page.to_string().contains("TIM-N266"), "{page}");
+}
+
+#[tim_macros::scenario]
+async fn overview_counts_a_wanted_node_that_no_node_knows() {
+    let it = Administered::start(1, "").await;
+    let wanted = |name: &str| NodeObservation {
+        name: name.to_owned(),
+        wanted: true,
+        present: true,
+        ..NodeObservation::default()
+    };
+    let own = it.cluster.status(0).await;
+    let snapshot = Snapshot {
+        replicas: 2,
+        nodes: vec![wanted(own["node"].as_str().unwrap()), wanted("gone")],
+        ..Snapshot::default()
+    };
+    let mut control = operator::connect(&it.cluster, 0).await;
+    control.status(snapshot.to_request()).await.unwrap();
+    // That of `tim status` has no snapshot.
+    control.status(StatusRequest::default()).await.unwrap();
+
+    let (_, overview) = it.get(0, "/cluster").await;
+    let health = &overview["health"];
+    assert_eq!(health["verdict"], "DEGRADED");
+    assert_eq!(health["reason"], "1 of 2 nodes is not responding: gone");
+    assert_eq!(health["serving"], 1);
+    assert_eq!(health["replicas"], 2);
+    assert_eq!(overview["nodes"][1]["state"], "unreachable");
 }
 
 #[tim_macros::scenario]
@@ -88,7 +126,11 @@ async fn slow_message_is_listed_by_every_interface() {
         assert_eq!(page["ready"], true);
 
         let mut control = operator::connect(cluster, node).await;
-        let reply = control.status(StatusRequest {}).await.unwrap().into_inner();
+        let reply = control
+            .status(StatusRequest::default())
+            .await
+            .unwrap()
+            .into_inner();
         assert!(
             reply
                 .slow_requests

@@ -119,7 +119,11 @@ async fn a_drained_node_hands_over_and_may_serve_again() {
     pace_each(&pairs, TRICKLE);
     more_of_each(&pairs, ROUND).await;
     full_load(&pairs).await;
-    let status = control.status(StatusRequest {}).await.unwrap().into_inner();
+    let status = control
+        .status(StatusRequest::default())
+        .await
+        .unwrap()
+        .into_inner();
     assert_eq!(status.state(), NodeState::Left);
     assert_eq!(status.causes[0].code, "TIM-N112");
     control
@@ -160,7 +164,11 @@ async fn operator_does_not_cancel_a_pre_stop_drain() {
         if answer["done"] == true {
             break;
         }
-        let status = control.status(StatusRequest {}).await.unwrap().into_inner();
+        let status = control
+            .status(StatusRequest::default())
+            .await
+            .unwrap()
+            .into_inner();
         assert_ne!(status.state(), NodeState::Serving, "it goes back and forth");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }

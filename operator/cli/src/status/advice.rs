@@ -70,7 +70,7 @@ pub(super) fn advice_lines(code: &str, detail: &str, remedy: &str) -> Vec<String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use crate::status::{StatusDocument, Verdict};
     use tim_proto::control::v1::Advice;
 

@@ -51,7 +51,7 @@ pub(super) fn lines(rows: &[CapacityRow]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use crate::status::{StatusDocument, Verdict};
     use tim_proto::control::v1::Advice;
 

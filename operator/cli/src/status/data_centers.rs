@@ -111,7 +111,7 @@ pub(super) fn lines(rows: &[DataCenterRow]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::{judge, tests::healthy};
+    use crate::status::tests::{healthy, judge};
     use tim_proto::control::v1::{self as control, DataCenterState as Reported, DataCenterStatus};
 
     #[test]

@@ -7,16 +7,16 @@ use super::federation::{self, FederationRow};
 use super::history::{self, HistoryRow};
 use super::jobs::{self, JobRow};
 use super::managed::ManagedDatabaseRow;
-use super::observation::{NodeObservation, Observation};
+use super::observation::Observation;
 use super::rewind::{self, RewindRow};
-use super::room;
 use super::slow_requests::{self, SlowRequestRow};
 use super::tasks::{self, FailingTaskRow};
-use super::verdict::{self, Assessment};
 use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::Serialize;
 use tim_proto::control::v1::{NodeState, StatusReply};
+use tim_status::snapshot::{ConditionObservation, NodeObservation};
+use tim_status::verdict::{self, Assessment, Verdict, room};
 
 /// Incremented only when a field is removed or changes its meaning.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -89,38 +89,6 @@ pub struct StatusDocument {
     pub managed_databases: Vec<ManagedDatabaseRow>,
     /// Conditions of the `TimCluster` resource.
     pub conditions: Vec<ConditionRow>,
-}
-
-/// Overall cluster health.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Verdict {
-    /// The cluster matches its spec.
-    Healthy,
-    /// The cluster is converging on its spec without errors.
-    Progressing,
-    /// Messaging is available, but there is a fault.
-    Degraded,
-    /// Messaging is unavailable.
-    Unavailable,
-    /// The cluster is paused or scaled to zero.
-    Paused,
-    /// No status information is available.
-    Unknown,
-}
-
-impl Verdict {
-    /// Returns the name shown to users.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Healthy => "HEALTHY",
-            Self::Progressing => "PROGRESSING",
-            Self::Degraded => "DEGRADED",
-            Self::Unavailable => "UNAVAILABLE",
-            Self::Paused => "PAUSED",
-            Self::Unknown => "UNKNOWN",
-        }
-    }
 }
 
 /// The cluster's feature level, according to the nodes that respond.
@@ -305,7 +273,7 @@ impl RepartitionRow {
 }
 
 impl ConditionRow {
-    fn of(observed: &super::observation::ConditionObservation) -> Self {
+    fn of(observed: &ConditionObservation) -> Self {
         Self {
             kind: observed.kind.clone(),
             status: observed.status.clone(),
@@ -457,7 +425,7 @@ fn count(number: usize) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
 
     fn told(change: impl Fn(usize, &mut StatusReply)) -> StatusDocument {
         let mut observed = healthy();

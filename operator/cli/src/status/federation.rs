@@ -138,7 +138,7 @@ pub(super) fn lines(row: &FederationRow) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
 
     #[test]
     fn backlogs_add_up_and_directory_counts_are_unknown_without_its_node() {

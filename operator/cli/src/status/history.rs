@@ -77,7 +77,7 @@ pub(crate) fn lines(rows: &[HistoryRow]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use tim_proto::control::v1::PackedHistory;
 
     #[test]

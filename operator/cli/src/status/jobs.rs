@@ -87,7 +87,7 @@ pub(super) fn entry(summary: &str, problem: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use tim_proto::control::v1::JobStatus;
 
     #[test]

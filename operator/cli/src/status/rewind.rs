@@ -7,7 +7,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use tim_catalogue::storage::REWOUND;
 use tim_plan::rewind;
-use tim_proto::control::v1::RewindStatus;
 
 /// A restore, or a failover that may have lost commits.
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
@@ -46,28 +45,6 @@ pub struct RewoundRow {
     pub epoch: u64,
     /// Time up to which it has all commits (RFC 3339); null if unknown.
     pub intact_until: Option<String>,
-}
-
-impl Observation {
-    /// Returns the latest rewind that any node reports.
-    pub(crate) fn rewind(&self) -> Option<&RewindStatus> {
-        let replies = self.nodes.iter().filter_map(|node| node.reply.as_ref());
-        rewind::latest(replies.filter_map(|reply| reply.rewind.as_ref()))
-    }
-
-    /// Returns whether the database has gone back in time, and the repair or the replay is pending.
-    pub(super) fn is_repairing(&self, database: &str) -> bool {
-        self.rewind().is_some_and(|latest| {
-            (!latest.repaired || latest.awaits_replay)
-                && latest.databases.iter().any(|one| one.name == database)
-        })
-    }
-
-    /// Returns whether a node finds no database for some slots of the range that starts at `from`.
-    pub(super) fn is_missing(&self, from: u32) -> bool {
-        let mut replies = self.nodes.iter().filter_map(|node| node.reply.as_ref());
-        replies.any(|reply| reply.missing_ranges_from.contains(&from))
-    }
 }
 
 pub(super) fn row(observation: &Observation) -> Option<RewindRow> {
@@ -112,9 +89,9 @@ pub(super) fn lines(row: &RewindRow, verbose: bool, now: Timestamp) -> Vec<Strin
 mod tests {
     use super::*;
     use crate::status::screen::{self, Detail};
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use crate::status::{StatusDocument, Verdict};
-    use tim_proto::control::v1::{Cause, RewoundDatabase};
+    use tim_proto::control::v1::{Cause, RewindStatus, RewoundDatabase};
 
     fn rewound_at() -> Timestamp {
         "2026-11-20T12:00:00Z".parse().unwrap()

@@ -1,6 +1,7 @@
 //! The screen of `tim status`.
 
-use super::document::{FeatureLevel, NodeRow, StatusDocument, Verdict};
+use super::Verdict;
+use super::document::{FeatureLevel, NodeRow, StatusDocument};
 use crate::quantity::{bytes, count, long_duration, milliseconds, rate};
 use crate::table::{Align, Table, WIDTH_MAX, wrap};
 use crate::terminal::{Colour, Painted};

@@ -137,7 +137,7 @@ fn qualified(name: &str, detail: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::{self, tests::healthy};
+    use crate::status::tests::{healthy, judge};
     use tim_proto::control::v1::SlowWait;
 
     fn request(age_seconds: u64) -> SlowRequest {
@@ -187,7 +187,7 @@ mod tests {
             "    trace 4bf9, message 77",
         ];
         assert_eq!(lines(&rows(&observed), false), expected);
-        assert_eq!(verdict::judge(&observed).verdict, crate::status::Verdict::Healthy);
+        assert_eq!(judge(&observed).verdict, crate::status::Verdict::Healthy);
     }
 
     #[test]

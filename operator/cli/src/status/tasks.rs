@@ -59,7 +59,7 @@ pub(super) fn lines(rows: &[FailingTaskRow]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use tim_proto::control::v1::FailingTask;
 
     #[test]

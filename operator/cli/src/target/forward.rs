@@ -3,7 +3,7 @@
 //! Each connection is one WebSocket. Its frames start with a channel number, and each channel starts with the
 //! port. kube's own implementation would add a second version of the WebSocket library.
 
-use super::pods::{is_ready, runs_for, selector};
+use super::pods::selector;
 use crate::failure::{Failure, Outcome, chain};
 use futures::{SinkExt as _, StreamExt as _};
 use hyper::upgrade::Upgraded;
@@ -15,6 +15,7 @@ use kube::{Api, Client, ResourceExt as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tim_catalogue::command_line::FORWARD_FAILED;
+use tim_plan::snapshot::{is_ready, runs_for};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -109,7 +110,9 @@ impl Route {
     async fn pod(&self) -> Result<String, Error> {
         let api = Api::<Pod>::namespaced(self.client.clone(), &self.namespace);
         let pods = api.list(&selector(&self.cluster)).await?;
-        let running = pods.iter().filter(|pod| is_ready(pod) || runs_for(pod).is_some());
+        let running = pods
+            .iter()
+            .filter(|pod| is_ready(pod) || runs_for(pod, jiff::Timestamp::now()).is_some());
         let best = running.min_by_key(|pod| (!is_ready(pod), pod.metadata.deletion_timestamp.is_some()));
         Ok(best.ok_or("no pod is running")?.name_any())
     }

@@ -10,16 +10,14 @@ mod volumes;
 
 pub use listener::ForwardedListener;
 
-use super::local::{condition_observation, repartition_observations, update_step};
-use super::pods::{is_ready, runs_for, selector};
+use super::local::repartition_observations;
+use super::pods::selector;
 use super::{ClusterKeys, Request, Target};
 use crate::arguments::{Global, StartOptions};
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome, chain};
 use crate::status::Observation;
-use crate::status::observation::{
-    Controller, DeclaredDatabase, NODE_ANSWER_MAX, NodeObservation, SECOND_ANSWER_MAX,
-};
+use crate::status::observation::{DeclaredDatabase, NODE_ANSWER_MAX, SECOND_ANSWER_MAX};
 use async_trait::async_trait;
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
@@ -30,13 +28,14 @@ use kube::{Client, ResourceExt};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tim_catalogue::{command_line, kubernetes};
-use tim_crds::cluster::{ListenerName, NodeState as StoredState, StorageKeyStatus};
+use tim_crds::cluster::{ListenerName, StorageKeyStatus};
 use tim_crds::{TimCluster, TimRepartition, labels};
 use tim_kube::Connection;
 use tim_plan::platform::Platform;
 use tim_plan::trust::FEDERATION_KEY_FILE;
 use tim_plan::{SecretKind, names, provided_key, short_forms};
 use tim_proto::control::v1::Cause;
+use tim_status::snapshot::{Controller, NodeObservation};
 
 /// Timeout of an API request without `--timeout`.
 const CALL_MAX: Duration = Duration::from_secs(10);
@@ -246,38 +245,24 @@ impl KubernetesTarget {
             .unwrap_or_default()
     }
 
-    async fn observe_node(
+    async fn with_reply(
         &self,
         cluster: &TimCluster,
-        name: String,
+        mut node: NodeObservation,
         pods: &BTreeMap<String, Pod>,
     ) -> NodeObservation {
-        let wanted = names::ordinal(&cluster.name_any(), &name)
-            .is_some_and(|ordinal| i64::from(ordinal) < i64::from(cluster.spec.replicas));
-        let status = cluster.status.as_ref();
-        let stored = status.and_then(|status| status.nodes.iter().find(|node| node.name == name));
-        let admin = cluster.spec.listener(ListenerName::Admin);
-        let reply = match pods.get(&name) {
-            Some(pod) => match self.ask(&name, (admin.port, admin.tls), NODE_ANSWER_MAX).await {
-                None if is_ready(pod) => self.ask(&name, (admin.port, admin.tls), SECOND_ANSWER_MAX).await,
-                reply => reply,
-            },
-            None => None,
-        };
-        let present =
-            pods.contains_key(&name) || stored.is_some_and(|node| node.state != StoredState::Pending);
-        NodeObservation {
-            runs_for: pods.get(&name).and_then(runs_for),
-            pod_ready: pods.get(&name).map_or(
-                pods.is_empty() && stored.is_some_and(|node| node.serving),
-                is_ready,
-            ),
-            name,
-            wanted,
-            present,
-            reply,
-            ..NodeObservation::default()
+        if pods.contains_key(&node.name) {
+            let admin = cluster.spec.listener(ListenerName::Admin);
+            node.reply = self
+                .ask(&node.name, (admin.port, admin.tls), NODE_ANSWER_MAX)
+                .await;
+            if node.reply.is_none() && node.pod_ready {
+                node.reply = self
+                    .ask(&node.name, (admin.port, admin.tls), SECOND_ANSWER_MAX)
+                    .await;
+            }
         }
+        node
     }
 
     async fn all_repartitions(&self) -> Outcome<Vec<TimRepartition>> {
@@ -366,11 +351,11 @@ impl Target for KubernetesTarget {
     async fn observe(&self, cluster: &str) -> Outcome<Observation> {
         let object = self.cluster(cluster).await?;
         let (pods, repartitions) = tokio::join!(self.pods(cluster), self.repartitions(cluster));
-        let names = node_names(&object, &pods);
+        let nodes = tim_plan::snapshot::pod_nodes(&object, &pods, Timestamp::now());
         let nodes = join_all(
-            names
+            nodes
                 .into_iter()
-                .map(|name| self.observe_node(&object, name, &pods)),
+                .map(|node| self.with_reply(&object, node, &pods)),
         )
         .await;
         // Show the rest of the status even without permission to list them.
@@ -597,29 +582,6 @@ impl Target for KubernetesTarget {
     }
 }
 
-/// Returns the names of the wanted nodes, the pods and the nodes in the status, by ordinal.
-fn node_names(cluster: &TimCluster, pods: &BTreeMap<String, Pod>) -> Vec<String> {
-    let name = cluster.name_any();
-    let of_status = cluster
-        .status
-        .iter()
-        .flat_map(|status| &status.nodes)
-        .map(|node| node.name.as_str());
-    let mut ordinals: Vec<u32> = pods
-        .keys()
-        .map(String::as_str)
-        .chain(of_status)
-        .filter_map(|node| names::ordinal(&name, node))
-        .collect();
-    ordinals.extend(0..u32::try_from(cluster.spec.replicas).unwrap_or(0));
-    ordinals.sort_unstable();
-    ordinals.dedup();
-    ordinals
-        .into_iter()
-        .map(|ordinal| names::node(&name, ordinal))
-        .collect()
-}
-
 fn observation(
     cluster: &TimCluster,
     nodes: Vec<NodeObservation>,
@@ -632,17 +594,18 @@ fn observation(
         .map_or(SignedDuration::ZERO, |created| {
             Timestamp::now().duration_since(created.0)
         });
-    let current = status.observed_generation == cluster.metadata.generation;
+    let mut snapshot = tim_plan::snapshot::of(cluster, nodes);
+    if snapshot.controller == Controller::Behind
+        && status.observed_generation < Some(1)
+        && age > FIRST_STATUS_MAX
+    {
+        snapshot.controller = Controller::Missing;
+    }
     let cluster = &*tim_plan::managed::effective(cluster);
     Observation {
-        cluster: cluster.name_any(),
+        snapshot,
         cluster_id: cluster.cluster_id(),
         target,
-        replicas: u32::try_from(cluster.spec.replicas).unwrap_or(0),
-        paused: cluster
-            .annotations()
-            .get(labels::ANNOTATION_PAUSE)
-            .is_some_and(|value| value == "true"),
         declarative: !cluster.spec.partitioning.mode.is_manual(),
         concurrent_moves: cluster.spec.partitioning.concurrent_moves,
         databases: tim_plan::node_config::databases(cluster)
@@ -652,18 +615,8 @@ fn observation(
                 ..DeclaredDatabase::default()
             })
             .collect(),
-        nodes,
         repartitions: repartition_observations(repartitions),
-        update: update_step(&status),
         managed_databases: crate::status::managed::rows(&status),
-        conditions: status.conditions.iter().map(condition_observation).collect(),
-        controller: if current {
-            Controller::Current
-        } else if status.observed_generation < Some(1) && age > FIRST_STATUS_MAX {
-            Controller::Missing
-        } else {
-            Controller::Behind
-        },
         image: cluster.spec.image.clone(),
     }
 }

@@ -6,8 +6,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::status::Observation;
 use crate::status::observation::{
-    ConditionObservation, Controller, DeclaredDatabase, NODE_ANSWER_MAX, NodeObservation,
-    RepartitionObservation, SECOND_ANSWER_MAX,
+    DeclaredDatabase, NODE_ANSWER_MAX, RepartitionObservation, SECOND_ANSWER_MAX,
 };
 use async_trait::async_trait;
 use std::net::SocketAddr;
@@ -15,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tim_catalogue::{command_line, node};
 use tim_control::Call;
-use tim_crds::cluster::{ClusterPhase, Database, SecretKey, StorageKeyStatus, TimClusterStatus};
+use tim_crds::cluster::{Database, SecretKey, StorageKeyStatus};
 use tim_crds::labels::ANNOTATION_STORAGE_KEY;
 use tim_crds::{TimCluster, TimRepartition};
 use tim_local::control::Controls;
@@ -29,6 +28,7 @@ use tim_plan::names::ONLY_DATABASE;
 use tim_plan::observed::RepartitionSummary;
 use tim_plan::repartition::Start;
 use tim_proto::control::v1::{Cause, NodeState};
+use tim_status::snapshot::Controller;
 
 /// The clusters of one directory.
 #[derive(Debug, Clone)]
@@ -445,22 +445,16 @@ impl Target for LocalTarget {
 fn observation(seen: &ClusterView, target: String) -> Observation {
     let cluster = &seen.cluster;
     let status = cluster.status.clone().unwrap_or_default();
-    let generation = cluster.metadata.generation;
-    let annotations = cluster.metadata.annotations.clone().unwrap_or_default();
     let added = split_databases(cluster);
-    let controller = match &seen.supervisor {
-        None => Controller::Absent,
-        Some(_) if status.observed_generation == generation => Controller::Current,
-        Some(_) => Controller::Behind,
-    };
+    let nodes = seen.nodes.iter().map(NodeView::observation).collect();
+    let mut snapshot = tim_plan::snapshot::of(cluster, nodes);
+    if seen.supervisor.is_none() {
+        snapshot.controller = Controller::Absent;
+    }
     Observation {
-        cluster: cluster.metadata.name.clone().unwrap_or_default(),
+        snapshot,
         cluster_id: cluster.cluster_id(),
         target,
-        replicas: u32::try_from(cluster.spec.replicas).unwrap_or(0),
-        paused: annotations
-            .get(tim_crds::labels::ANNOTATION_PAUSE)
-            .is_some_and(|value| value == "true"),
         declarative: !cluster.spec.partitioning.mode.is_manual(),
         concurrent_moves: cluster.spec.partitioning.concurrent_moves,
         databases: seen
@@ -472,30 +466,9 @@ fn observation(seen: &ClusterView, target: String) -> Observation {
                 added_by_command: added.contains(&place.name),
             })
             .collect(),
-        nodes: seen.nodes.iter().map(node_observation).collect(),
         repartitions: repartition_observations(&seen.repartitions),
-        update: update_step(&status),
         managed_databases: crate::status::managed::rows(&status),
-        conditions: status.conditions.iter().map(condition_observation).collect(),
-        controller,
         image: None,
-    }
-}
-
-fn node_observation(node: &NodeView) -> NodeObservation {
-    let record = node.record.as_ref();
-    NodeObservation {
-        name: node.name.clone(),
-        wanted: node.wanted,
-        pid: node.pid(),
-        present: node.running,
-        pod_ready: false,
-        runs_for: node.runs_for(),
-        start_failure: record.and_then(|record| record.start_failure.clone()),
-        client_url: record.map(|record| record.client_url()),
-        admin_url: record.map(|record| record.admin_url()),
-        reply: node.reply.clone(),
-        silent_seconds: None,
     }
 }
 
@@ -519,26 +492,10 @@ pub(super) fn repartition_observations(repartitions: &[TimRepartition]) -> Vec<R
     ordered.into_iter().filter_map(observation).collect()
 }
 
-pub(super) fn update_step(status: &TimClusterStatus) -> Option<String> {
-    status
-        .phase_reason
-        .clone()
-        .filter(|_| status.phase == Some(ClusterPhase::Updating))
-}
-
-pub(super) fn condition_observation(condition: &tim_crds::Condition) -> ConditionObservation {
-    ConditionObservation {
-        kind: condition.type_.clone(),
-        status: condition.status.clone(),
-        reason: condition.reason.clone(),
-        message: condition.message.clone(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use crate::target::Destination;
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 use super::*;
-use crate::status::observation::{DeclaredDatabase, NodeObservation};
+use crate::status::observation::DeclaredDatabase;
 use tim_proto::control::v1::{Database, PartitionMap, Range, StatusReply};
+use tim_status::snapshot::{NodeObservation, Snapshot};
 
 fn names(names: &[&str]) -> Vec<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
@@ -38,13 +39,16 @@ fn observed() -> Observation {
                 ..DeclaredDatabase::default()
             })
             .collect(),
-        nodes: vec![NodeObservation {
-            reply: Some(StatusReply {
-                map: Some(map),
-                ..StatusReply::default()
-            }),
-            ..NodeObservation::default()
-        }],
+        snapshot: Snapshot {
+            nodes: vec![NodeObservation {
+                reply: Some(StatusReply {
+                    map: Some(map),
+                    ..StatusReply::default()
+                }),
+                ..NodeObservation::default()
+            }],
+            ..Snapshot::default()
+        },
         ..Observation::default()
     }
 }

@@ -140,7 +140,7 @@ async fn wait(target: &dyn Target, cluster: &str, epoch: u64, limit: Duration) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use tim_proto::control::v1::Cause;
 
     #[test]

@@ -85,7 +85,7 @@ fn check(observed: &Observation, database: &str, invocation: &Invocation) -> Out
 mod tests {
     use super::*;
     use crate::status::observation::{DeclaredDatabase, RepartitionObservation};
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use tim_plan::observed::RepartitionSummary;
 
     fn refusal(observed: &Observation, database: &str) -> String {

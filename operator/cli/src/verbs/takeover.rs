@@ -77,7 +77,7 @@ fn node_of_a_copy(observation: &Observation) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::status::verdict::tests::healthy;
+    use crate::status::tests::healthy;
     use tim_proto::control::v1::{Advice, SecurityStatus};
 
     #[test]

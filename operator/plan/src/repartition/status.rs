@@ -16,8 +16,6 @@ use super::{
 };
 use crate::condition::{ConditionUpdate, merge, whole_seconds};
 
-/// Highest percentage shown until the copy is complete.
-const COPYING_PERCENT_MAX: i32 = 99;
 /// The schema's limit for `phaseReason`.
 const REASON_CHARACTERS_MAX: usize = 512;
 /// The interval between counter updates grows by one second for this many seconds of run time.
@@ -336,12 +334,7 @@ fn percent(report: &OperationReport) -> i32 {
         Phase::CatchingUp | Phase::Verifying => 100,
         phase if is_copied(phase) => 100,
         _ if report.rows_total == 0 => -1,
-        _ => {
-            let share = report.rows_copied.saturating_mul(100) / report.rows_total;
-            i32::try_from(share)
-                .unwrap_or(COPYING_PERCENT_MAX)
-                .min(COPYING_PERCENT_MAX)
-        }
+        _ => tim_status::copying_percent(report.rows_copied, report.rows_total).cast_signed(),
     }
 }
 

@@ -2,13 +2,13 @@
 
 use super::KubernetesTarget;
 use crate::failure::{Failure, Outcome};
-use crate::target::pods::is_ready;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use tim_catalogue::node::NODE_UNREACHABLE;
 use tim_plan::names;
 use tim_plan::objects::CONTAINER;
 use tim_plan::objects::paths::PROGRAM;
+use tim_plan::snapshot::is_ready;
 
 impl KubernetesTarget {
     /// Returns the arguments of `kubectl` that start `tim-node` with a node's configuration.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::arguments::{CutoverChoice, StartOptions};
-use crate::status::verdict::tests::healthy;
+use crate::status::tests::healthy;
 use crate::target::{Destination, Estimate, Request};
 use serde_json::{Value, json};
 use tim_local::event::Milestone;

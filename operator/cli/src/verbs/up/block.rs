@@ -296,7 +296,7 @@ fn slot_to_split(seen: &ClusterView) -> Option<u32> {
         .nodes
         .iter()
         .filter_map(|node| node.reply.as_ref()?.map.as_ref());
-    let map = maps.max_by_key(|map| tim_plan::control_api::recency(map))?;
+    let map = maps.max_by_key(|map| tim_status::snapshot::recency(map))?;
     let mut starts: Vec<u32> = map.ranges.iter().map(|range| range.from).collect();
     starts.sort_unstable();
     let end = starts.get(1).copied().unwrap_or(tim_crds::SLOT_COUNT);

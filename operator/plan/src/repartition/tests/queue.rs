@@ -164,7 +164,8 @@ fn queued_divides_all_end_in_any_order_although_each_names_the_range_from_before
 
 #[test]
 fn newer_map_is_recognised_although_a_concurrent_cutover_has_left_its_version_unchanged() {
-    let recency =
-        |epochs: [u64; 2], version| crate::observed::map_recency([0, 1_000].into_iter().zip(epochs), version);
+    let recency = |epochs: [u64; 2], version| {
+        tim_status::snapshot::map_recency([0, 1_000].into_iter().zip(epochs), version)
+    };
     assert!(recency([2, 3], 3) > recency([1, 3], 4));
 }

@@ -1,27 +1,43 @@
-//! Injected states and the verdict each must give.
+//! Injected states and the verdict each must give, in `tim status` and in the console.
 
-use super::*;
+mod operator;
+mod room;
+mod web_console;
+
+pub(crate) use web_console::judge;
+
 use crate::status::managed::ManagedDatabaseRow;
-use crate::status::observation::{ConditionObservation, DeclaredDatabase};
-use crate::status::{StatusDocument, screen};
+use crate::status::observation::DeclaredDatabase;
+use crate::status::{Observation, StatusDocument, Verdict, screen};
+use std::time::Duration;
+use tim_catalogue::{Cause, command_line, node, storage};
 use tim_proto::control::v1::{
-    Cause as ToldCause, DrainProgress, Member, Range, RewindStatus, RewoundDatabase, View,
+    Cause as ToldCause, ControlGroup, Database, DrainProgress, Member, NodeState, PartitionMap, Range,
+    RewindStatus, RewoundDatabase, StatusReply, View,
 };
+use tim_status::snapshot::{ConditionObservation, Controller, NodeObservation, Snapshot};
+use tim_status::verdict::room::to_lose_a_node;
+
+/// What a node reports if it has no leader although the quorum is not lost.
+const NO_ELECTION: &str = "no leader is known to this node";
 
 /// A healthy cluster of three nodes on two databases.
 pub(crate) fn healthy() -> Observation {
     let names = ["chat-0", "chat-1", "chat-2"];
     Observation {
-        cluster: "chat".into(),
+        snapshot: Snapshot {
+            cluster: "chat".into(),
+            replicas: 3,
+            nodes: names.iter().map(|name| node(name, &names)).collect(),
+            ..Snapshot::default()
+        },
         cluster_id: "default.chat".into(),
         target: "local cluster chat in .tim/".into(),
-        replicas: 3,
         databases: vec![DeclaredDatabase {
             name: "d0".into(),
             kind: "SQLite".into(),
             added_by_command: false,
         }],
-        nodes: names.iter().map(|name| node(name, &names)).collect(),
         ..Observation::default()
     }
 }
@@ -121,7 +137,7 @@ fn code(cause: &Cause) -> Option<String> {
 #[test]
 fn healthy_cluster() {
     assert_eq!(verdict(&healthy()), (Verdict::Healthy, None));
-    assert!(room::to_lose_a_node(&healthy()));
+    assert!(to_lose_a_node(&healthy()));
 }
 
 #[test]
@@ -134,7 +150,7 @@ fn first_start_is_progressing_at_every_stage() {
     assert_eq!(verdict(&observed).0, Verdict::Progressing, "no node answers yet");
     observed.nodes[0] = healthy().nodes.remove(0);
     assert_eq!(verdict(&observed).0, Verdict::Progressing, "two do not yet");
-    for (node, told) in observed.nodes.iter_mut().zip(healthy().nodes) {
+    for (node, told) in observed.nodes.iter_mut().zip(healthy().snapshot.nodes) {
         node.reply = told.reply;
         node.runs_for = Some(Duration::from_secs(1));
     }
@@ -143,7 +159,7 @@ fn first_start_is_progressing_at_every_stage() {
     });
     assert_eq!(verdict(&observed), (Verdict::Progressing, None), "no leader yet");
     for node in &mut observed.nodes {
-        node.runs_for = Some(FIRST_ANSWER_MAX + Duration::from_secs(1));
+        node.runs_for = Some(Duration::from_secs(6));
     }
     assert_eq!(verdict(&observed), (Verdict::Progressing, None), "a slow start");
     for node in &mut observed.nodes {
@@ -166,7 +182,7 @@ fn one_unresponsive_node() {
             .contains("1 of 3 nodes is not responding: chat-2")
     );
     assert!(judge(&observed).meaning.contains("losing one more"));
-    assert!(!room::to_lose_a_node(&observed));
+    assert!(!to_lose_a_node(&observed));
 }
 
 #[test]

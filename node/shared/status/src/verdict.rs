@@ -1,16 +1,15 @@
-//! Derives the verdict from an observation. Checks run in order of their impact on users.
+//! Derives the verdict of `tim status` and the console. Checks run in order of their impact on users.
 
 mod cutoffs;
 mod operator;
+pub mod room;
 
-use super::document::Verdict;
-use super::observation::{Controller, NodeObservation, Observation};
-use super::room;
+use crate::snapshot::{Controller, NodeObservation, Snapshot};
+use serde::Serialize;
 use std::time::Duration;
 use tim_catalogue::{Cause, command_line, kubernetes_host, kubernetes_rollout, node, repartition, storage};
-use tim_plan::observed::ReportedRange;
-use tim_plan::rewind;
-use tim_proto::control::v1::{ControlGroup, Database, NodeState, PartitionMap, StatusReply};
+use tim_proto::control::v1::{NodeState, Range, StatusReply};
+use tim_proto::rewind;
 
 /// A node that takes longer to join affects the verdict.
 const JOIN_SECONDS_MAX: u64 = 60;
@@ -30,6 +29,39 @@ const NOT_BLOCKING: [&str; 6] = [
     storage::REWOUND.code,
     storage::WITHDRAWALS_INCOMPLETE.code,
 ];
+
+/// Overall cluster health.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Verdict {
+    /// The cluster matches its spec.
+    Healthy,
+    /// The cluster is converging on its spec without errors.
+    Progressing,
+    /// Messaging is available, but there is a fault.
+    Degraded,
+    /// Messaging is unavailable.
+    Unavailable,
+    /// The cluster is paused or scaled to zero.
+    Paused,
+    /// No status information is available.
+    Unknown,
+}
+
+impl Verdict {
+    /// Returns the name shown to users.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Healthy => "HEALTHY",
+            Self::Progressing => "PROGRESSING",
+            Self::Degraded => "DEGRADED",
+            Self::Unavailable => "UNAVAILABLE",
+            Self::Paused => "PAUSED",
+            Self::Unknown => "UNKNOWN",
+        }
+    }
+}
 
 /// A verdict with its explanation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,170 +90,7 @@ impl Assessment {
     }
 }
 
-impl Observation {
-    /// Returns the nodes that accept clients.
-    pub fn serving(&self) -> impl Iterator<Item = &NodeObservation> {
-        self.nodes.iter().filter(|node| node.is(NodeState::Serving))
-    }
-
-    /// Returns the newest partition map that any node reports.
-    pub fn newest_map(&self) -> Option<&PartitionMap> {
-        self.replies()
-            .filter_map(|reply| reply.map.as_ref())
-            .max_by_key(|map| tim_plan::control_api::recency(map))
-    }
-
-    /// Returns the partitions of [`Self::newest_map`] in slot order.
-    pub fn ranges(&self) -> Vec<ReportedRange> {
-        let reported = self.newest_map().into_iter().flat_map(|map| &map.ranges);
-        let mut ranges: Vec<_> = reported
-            .map(|range| ReportedRange {
-                from: range.from,
-                database: range.database.clone(),
-                epoch: range.epoch,
-            })
-            .collect();
-        ranges.sort_by_key(|range| range.from);
-        ranges
-    }
-
-    /// Returns the control group as reported by the node with the highest applied index.
-    pub fn control_group(&self) -> Option<&ControlGroup> {
-        self.replies()
-            .filter_map(|reply| reply.control_group.as_ref())
-            .max_by_key(|group| group.applied_index)
-    }
-
-    /// Returns the control group's leader, if any node reports one.
-    pub fn control_leader(&self) -> Option<&str> {
-        self.replies()
-            .filter_map(|reply| reply.control_group.as_ref())
-            .find(|group| group.leader || group.leader_raft_id != 0)
-            .map(|group| group.leader_node.as_str())
-    }
-
-    /// States that there is no leader, with the nodes' diagnosis.
-    pub fn no_leader_reason(&self) -> String {
-        let diagnosis = self.leader_diagnosis().map(|detail| format!(" ({detail})"));
-        format!("the control group has no leader{}", diagnosis.unwrap_or_default())
-    }
-
-    /// Returns the detail of `TIM-N111` from the reporting node that has the most Raft state.
-    fn leader_diagnosis(&self) -> Option<&str> {
-        let diagnoses = self.replies().filter_map(|reply| {
-            let cause = reply
-                .causes
-                .iter()
-                .find(|cause| cause.code == node::NO_LEADER.code)?;
-            Some((reply.control_group.as_ref()?.applied_index, &cause.detail))
-        });
-        diagnoses.max().map(|(_, detail)| detail.as_str())
-    }
-
-    /// Returns whether a voter serves and still has its Raft state. A node with a new volume has the name but
-    /// not the vote.
-    pub fn can_vote(&self, voter: &str) -> bool {
-        self.serving()
-            .filter(|node| node.name == voter)
-            .filter_map(|node| node.reply.as_ref()?.control_group.as_ref())
-            .any(|group| !group.voters.is_empty())
-    }
-
-    /// Returns whether no serving node reaches the database. If no node serves, all nodes count.
-    pub fn is_unreachable(&self, database: &str) -> bool {
-        let nobody_serves = self.serving().next().is_none();
-        let mut views = self
-            .nodes
-            .iter()
-            .filter(|node| nobody_serves || node.is(NodeState::Serving))
-            .filter_map(|node| node.reply.as_ref())
-            .flat_map(|reply| &reply.databases)
-            .filter(|known| known.name == database)
-            .peekable();
-        views.peek().is_some() && views.all(|known| !known.reachable)
-    }
-
-    /// Returns whether the database is unreachable because it is empty.
-    pub fn is_lost(&self, database: &str) -> bool {
-        let mut causes = self.told_of(database).filter_map(|known| known.cause.as_ref());
-        self.is_unreachable(database) && causes.any(|cause| cause.code == storage::DATABASE_EMPTY.code)
-    }
-
-    /// Returns whether a node serves, and none finds any database empty.
-    fn has_no_lost_database(&self) -> bool {
-        let databases = self.replies().flat_map(|reply| &reply.databases);
-        let mut causes = databases.filter_map(|known| known.cause.as_ref());
-        self.serving().next().is_some() && causes.all(|cause| cause.code != storage::DATABASE_EMPTY.code)
-    }
-
-    /// Returns a node's reason why the withdrawal log is not replayed without an acknowledgement.
-    pub(crate) fn replay_obstacle(&self) -> Option<&str> {
-        let mut causes = self.replies().flat_map(|reply| &reply.causes);
-        let cause = causes.find(|cause| cause.code == storage::WITHDRAWALS_INCOMPLETE.code)?;
-        Some(cause.detail.as_str())
-    }
-
-    /// Returns whether a node reports slow commits to the database.
-    pub fn is_slow(&self, database: &str) -> bool {
-        let named = format!("database {database} ");
-        let mut causes = self.replies().flat_map(|reply| &reply.causes);
-        causes.any(|cause| cause.code == storage::SLOW_COMMITS.code && cause.detail.starts_with(&named))
-    }
-
-    /// Returns each node's report of a database.
-    pub fn told_of<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Database> {
-        let all = self.replies().flat_map(|reply| &reply.databases);
-        all.filter(move |known| known.name == database)
-    }
-
-    /// Returns the highest control group log index that any node reports.
-    pub fn newest_log_index(&self) -> u64 {
-        self.replies()
-            .filter_map(|reply| reply.control_group.as_ref())
-            .map(|group| group.last_log_index.max(group.applied_index))
-            .max()
-            .unwrap_or(0)
-    }
-
-    /// Returns a database's engine, from the nodes or else from the spec.
-    pub fn kind_of(&self, database: &str) -> String {
-        let told = self
-            .told_of(database)
-            .find(|known| !known.kind.is_empty())
-            .map(|known| match known.kind.as_str() {
-                "sqlite" => "SQLite".to_owned(),
-                "postgresql" | "postgres" => "PostgreSQL".to_owned(),
-                "mysql" => "MySQL".to_owned(),
-                "mariadb" => "MariaDB".to_owned(),
-                other => other.to_owned(),
-            });
-        told.or_else(|| {
-            self.databases
-                .iter()
-                .find(|declared| declared.name == database)
-                .map(|declared| declared.kind.clone())
-        })
-        .unwrap_or_default()
-    }
-
-    fn replies(&self) -> impl Iterator<Item = &StatusReply> {
-        self.nodes.iter().filter_map(|node| node.reply.as_ref())
-    }
-
-    fn names(&self, wanted: impl Fn(&NodeObservation) -> bool) -> Vec<&str> {
-        self.nodes
-            .iter()
-            .filter(|node| wanted(node))
-            .map(|node| node.name.as_str())
-            .collect()
-    }
-}
-
 impl NodeObservation {
-    fn is(&self, state: NodeState) -> bool {
-        self.reply.as_ref().is_some_and(|reply| reply.state() == state)
-    }
-
     fn has_just_started(&self) -> bool {
         self.present && self.runs_for.is_some_and(|age| age <= FIRST_ANSWER_MAX)
     }
@@ -254,13 +123,13 @@ fn first_cause(reply: &StatusReply) -> Option<(String, String)> {
         .find(|(code, _)| *code != node::STARTING.code)
 }
 
-/// Returns the verdict for an observation.
-pub fn judge(observed: &Observation) -> Assessment {
+/// Returns the verdict for a snapshot.
+pub fn judge(observed: &Snapshot) -> Assessment {
     let nodes = of_nodes(observed);
     operator::overrule(observed, &nodes).unwrap_or(nodes)
 }
 
-fn of_nodes(observed: &Observation) -> Assessment {
+fn of_nodes(observed: &Snapshot) -> Assessment {
     stopped_on_purpose(observed)
         .or_else(|| not_queried(observed).filter(|_| observed.serving().next().is_none()))
         .or_else(|| silent_processes(observed))
@@ -291,18 +160,18 @@ fn of_nodes(observed: &Observation) -> Assessment {
 }
 
 /// Returns whether a majority of the control group's voters is serving.
-fn has_quorum(observed: &Observation) -> bool {
+fn has_quorum(observed: &Snapshot) -> bool {
     voters(observed).is_some_and(|(serving, all)| serving > all / 2)
 }
 
 /// Returns the number of serving voters, and of all voters.
-fn voters(observed: &Observation) -> Option<(usize, usize)> {
+fn voters(observed: &Snapshot) -> Option<(usize, usize)> {
     let voters = &observed.control_group()?.voters;
     let serves = |voter: &&String| observed.can_vote(voter);
     Some((voters.iter().filter(serves).count(), voters.len()))
 }
 
-fn stopped_on_purpose(observed: &Observation) -> Option<Assessment> {
+fn stopped_on_purpose(observed: &Snapshot) -> Option<Assessment> {
     (observed.replicas == 0 && observed.nodes.iter().all(|node| !node.present)).then(|| {
         Assessment::new(
             Verdict::Paused,
@@ -313,7 +182,7 @@ fn stopped_on_purpose(observed: &Observation) -> Option<Assessment> {
 }
 
 /// A data centre that joins or catches up has serving nodes, but may not accept clients yet.
-fn data_center_not_active(observed: &Observation) -> Option<Assessment> {
+fn data_center_not_active(observed: &Snapshot) -> Option<Assessment> {
     let cause = &node::DATA_CENTER_NOT_ACTIVE;
     let mut causes = observed.replies().flat_map(|reply| &reply.causes);
     let reported = causes.find(|reported| reported.code == cause.code)?;
@@ -321,7 +190,7 @@ fn data_center_not_active(observed: &Observation) -> Option<Assessment> {
 }
 
 /// A ready pod passes its own health check, so a missing reply means that the API server's proxy failed.
-fn not_queried(observed: &Observation) -> Option<Assessment> {
+fn not_queried(observed: &Snapshot) -> Option<Assessment> {
     let names = observed.names(|node| node.pod_ready && node.reply.is_none());
     if names.is_empty() {
         return None;
@@ -337,7 +206,7 @@ fn not_queried(observed: &Observation) -> Option<Assessment> {
 }
 
 /// A process that does not respond in time may still serve its clients.
-fn silent_processes(observed: &Observation) -> Option<Assessment> {
+fn silent_processes(observed: &Snapshot) -> Option<Assessment> {
     if observed.serving().next().is_some() || observed.nodes.iter().any(NodeObservation::is_starting) {
         return None;
     }
@@ -350,7 +219,7 @@ fn silent_processes(observed: &Observation) -> Option<Assessment> {
         .then(|| Assessment::new(Verdict::Unknown, reason, meaning).because(&node::NODE_UNREACHABLE))
 }
 
-fn unavailable(observed: &Observation) -> Option<Assessment> {
+fn unavailable(observed: &Snapshot) -> Option<Assessment> {
     if observed.serving().next().is_some() {
         return None;
     }
@@ -419,12 +288,8 @@ fn unavailable(observed: &Observation) -> Option<Assessment> {
 }
 
 /// A new cluster's nodes are created once its managed databases are ready.
-fn first_start_step(observed: &Observation) -> String {
-    let rows = observed.managed_databases.iter();
-    let awaited: Vec<&str> = rows
-        .filter(|row| row.state == "Provisioning")
-        .map(|row| row.name.as_str())
-        .collect();
+fn first_start_step(observed: &Snapshot) -> String {
+    let awaited = &observed.awaited_databases;
     if awaited.is_empty() || observed.nodes.iter().any(|node| node.present) {
         return "the nodes are starting".to_owned();
     }
@@ -432,7 +297,7 @@ fn first_start_step(observed: &Observation) -> String {
 }
 
 /// Returns whether the cluster is being reconciled and no node has ever run.
-fn is_first_start(observed: &Observation) -> bool {
+fn is_first_start(observed: &Snapshot) -> bool {
     let works = observed
         .conditions
         .iter()
@@ -441,7 +306,7 @@ fn is_first_start(observed: &Observation) -> bool {
 }
 
 /// Returns the code and message of a problem in the conditions, the only source if no node is running.
-fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
+fn cause_of_conditions(observed: &Snapshot) -> Option<(String, String)> {
     observed.conditions.iter().find_map(|condition| {
         let (code, sentence) = condition.message.split_once(' ')?;
         // These stop no node.
@@ -456,7 +321,7 @@ fn cause_of_conditions(observed: &Observation) -> Option<(String, String)> {
     })
 }
 
-fn silent_nodes(observed: &Observation) -> Option<Assessment> {
+fn silent_nodes(observed: &Snapshot) -> Option<Assessment> {
     let silent = observed.names(|node| {
         node.wanted && node.present && node.reply.is_none() && !node.pod_ready && !node.is_starting()
     });
@@ -484,7 +349,7 @@ fn silent_nodes(observed: &Observation) -> Option<Assessment> {
     Some(Assessment::new(Verdict::Degraded, reason, meaning).because(&node::NODE_UNREACHABLE))
 }
 
-fn databases(observed: &Observation) -> Option<Assessment> {
+fn databases(observed: &Snapshot) -> Option<Assessment> {
     let map = observed.newest_map()?;
     let mut down: Vec<&str> = map
         .ranges
@@ -535,7 +400,7 @@ fn databases(observed: &Observation) -> Option<Assessment> {
     })
 }
 
-fn missing_range(observed: &Observation) -> Option<Assessment> {
+fn missing_range(observed: &Snapshot) -> Option<Assessment> {
     let cause = &storage::RANGE_MISSING;
     let mut causes = observed.replies().flat_map(|reply| &reply.causes);
     let reported = causes.find(|reported| reported.code == cause.code)?;
@@ -556,15 +421,16 @@ fn with_remedy(cause: &Cause) -> String {
     format!("{} Try: {}.", cause.meaning, cause.remedy)
 }
 
-fn pending_repair(observed: &Observation) -> Option<Assessment> {
+fn pending_repair(observed: &Snapshot) -> Option<Assessment> {
     let latest = observed.rewind()?;
     if let Some(obstacle) = observed.replay_obstacle().filter(|_| latest.awaits_replay) {
         let cause = &storage::WITHDRAWALS_INCOMPLETE;
-        let is_rewound = |range: &ReportedRange| {
+        let is_rewound = |range: &Range| {
             let mut databases = latest.databases.iter();
             databases.any(|database| database.name == range.database && database.epoch == latest.epoch)
         };
-        let verdict = if observed.ranges().iter().all(is_rewound) {
+        let mut ranges = observed.newest_map().into_iter().flat_map(|map| &map.ranges);
+        let verdict = if ranges.all(is_rewound) {
             Verdict::Unavailable
         } else {
             Verdict::Degraded
@@ -583,7 +449,7 @@ fn pending_repair(observed: &Observation) -> Option<Assessment> {
     Some(Assessment::new(Verdict::Degraded, reason, cause.meaning).because(cause))
 }
 
-fn failing_nodes(observed: &Observation) -> Option<Assessment> {
+fn failing_nodes(observed: &Snapshot) -> Option<Assessment> {
     let (name, code, sentence) = observed.nodes.iter().filter(|node| node.wanted).find_map(|one| {
         let told = one
             .reply
@@ -606,7 +472,7 @@ fn failing_nodes(observed: &Observation) -> Option<Assessment> {
 }
 
 /// Reports problems of nodes that still serve, such as failing logins or webhooks.
-fn other_problems(observed: &Observation) -> Option<Assessment> {
+fn other_problems(observed: &Snapshot) -> Option<Assessment> {
     let (name, told) = observed.serving().find_map(|node| {
         // An administrator may have chosen not to flush commits, so that is only a note.
         let mut causes = node.reply.as_ref()?.causes.iter();
@@ -623,7 +489,7 @@ fn other_problems(observed: &Observation) -> Option<Assessment> {
 
 /// Every serving node must see every other: a split view means two homes for one conversation and slow
 /// delivery.
-fn split_view(observed: &Observation) -> Option<Assessment> {
+fn split_view(observed: &Snapshot) -> Option<Assessment> {
     let serving: Vec<&NodeObservation> = observed.serving().collect();
     let blind = serving.iter().find_map(|node| {
         let view = node.reply.as_ref()?.view.as_ref()?;
@@ -643,7 +509,7 @@ fn split_view(observed: &Observation) -> Option<Assessment> {
 
 /// Returns a sentence to append if a node reports a lost quorum. Only nodes can distinguish that from a slow
 /// start.
-fn recovery_advice(observed: &Observation) -> String {
+fn recovery_advice(observed: &Snapshot) -> String {
     if observed
         .leader_diagnosis()
         .is_none_or(|detail| detail == NO_ELECTION)
@@ -656,7 +522,7 @@ fn recovery_advice(observed: &Observation) -> String {
     )
 }
 
-fn control_group(observed: &Observation) -> Option<Assessment> {
+fn control_group(observed: &Snapshot) -> Option<Assessment> {
     if observed.control_leader().is_some() {
         return None;
     }
@@ -679,7 +545,7 @@ fn control_group(observed: &Observation) -> Option<Assessment> {
     })
 }
 
-fn controller(observed: &Observation) -> Option<Assessment> {
+fn controller(observed: &Snapshot) -> Option<Assessment> {
     match observed.controller {
         Controller::Current | Controller::Missing => None,
         Controller::Behind => Some(Assessment::new(
@@ -698,7 +564,7 @@ fn controller(observed: &Observation) -> Option<Assessment> {
     }
 }
 
-fn under_way(observed: &Observation) -> Option<Assessment> {
+fn under_way(observed: &Snapshot) -> Option<Assessment> {
     let draining = observed.names(|node| node.is(NodeState::Draining) || node.is(NodeState::Left));
     if !draining.is_empty() {
         return Some(
@@ -729,7 +595,7 @@ fn under_way(observed: &Observation) -> Option<Assessment> {
     })
 }
 
-fn paused(observed: &Observation) -> Option<Assessment> {
+fn paused(observed: &Snapshot) -> Option<Assessment> {
     observed.paused.then(|| {
         Assessment::new(
             Verdict::Paused,
@@ -738,6 +604,3 @@ fn paused(observed: &Observation) -> Option<Assessment> {
         )
     })
 }
-
-#[cfg(test)]
-pub(crate) mod tests;
