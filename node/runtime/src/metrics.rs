@@ -64,7 +64,7 @@ pub struct Metrics {
     /// Recently acknowledged messages, with the latency from frame to acknowledgement.
     pub recent: Recent,
     pub last_hour: Mutex<LastHour>,
-    /// The number of those messages since the start.
+    /// Messages stored for sessions since the start. A canary is judged by this and the next.
     pub stored: AtomicU64,
     /// Messages rejected since the start with a server error.
     pub failed: AtomicU64,
@@ -158,14 +158,19 @@ impl Metrics {
         self.accounts_deleted.add(1, &[]);
     }
 
-    /// Records the acknowledgement of a stored message that arrived at `since`.
+    /// Records the acknowledgement of a session's stored message that arrived at `since`.
     pub fn acknowledged(&self, since: Instant, now: Instant, trace: Option<TraceContext>) {
+        self.record_traffic(since, now, trace);
+        self.stored.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Adds a stored message to the rate and latency, whoever has sent it.
+    pub fn record_traffic(&self, since: Instant, now: Instant, trace: Option<TraceContext>) {
         let took = now.saturating_duration_since(since);
         self.ack_duration.record(took, &[], trace);
         self.recent.record(took, now);
         let wall_ms = clock::wall_ms();
         self.last_hour.lock().record(took, wall_ms);
-        self.stored.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a successful group commit.

@@ -195,7 +195,11 @@ impl SendPath {
                 repeated,
                 ..
             }) => {
-                self.runtime.metrics.accepted(operation);
+                let metrics = &self.runtime.metrics;
+                metrics.accepted(operation);
+                if !repeated && (is_message(operation) || operation == Operation::System) {
+                    metrics.record_traffic(since, Instant::now(), tim_telemetry::current_trace());
+                }
                 if is_message(operation) {
                     self.tenants.limits.committed(since);
                 }

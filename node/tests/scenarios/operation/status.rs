@@ -4,6 +4,7 @@
 
 use crate::support::administered::Administered;
 use crate::support::{TestCluster, Wait, operator};
+use serde_json::json;
 use std::time::Duration;
 use tim_proto::control::v1::{DrainRequest, StatusReply, StatusRequest};
 use tim_status::snapshot::{NodeObservation, Snapshot};
@@ -91,6 +92,30 @@ async fn overview_counts_a_wanted_node_that_no_node_knows() {
     assert_eq!(health["serving"], 1);
     assert_eq!(health["replicas"], 2);
     assert_eq!(overview["nodes"][1]["state"], "unreachable");
+}
+
+#[tim_macros::scenario]
+async fn message_of_the_admin_api_counts_in_the_rate() {
+    let it = Administered::start(1, "[accounts]\nallow_non_friend_messages = true").await;
+    let alice = it.register("alice").await;
+    let bob = it.register("bob").await;
+    let body = json!({"id": 1, "peer": bob, "text": "hello"});
+    it.must("POST", &format!("/accounts/{alice}/messages"), body)
+        .await;
+    let mut wait = Wait::start();
+    loop {
+        // A point appears when its interval has ended.
+        let (_, traffic) = it.get(0, "/cluster/traffic").await;
+        let points = traffic["points"].as_array().unwrap();
+        if points
+            .iter()
+            .any(|point| point["messagesPerSecond"].as_f64() > Some(0.0))
+        {
+            return;
+        }
+        assert!(wait.continues(), "{traffic}");
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
 }
 
 #[tim_macros::scenario]

@@ -5,7 +5,7 @@ metrics! {
 
     MESSAGE_ACK_DURATION: Histogram = "tim.message.ack.duration" {
         unit: "s",
-        description: "send latency, from message frame to durable acknowledgement (echo)",
+        description: "send latency, from message frame to durable acknowledgement (echo); for the admin API and bots, from submission to commit",
     }
 
     MESSAGE_DELIVERY_DURATION: Histogram = "tim.message.delivery.duration" {
@@ -15,7 +15,7 @@ metrics! {
 
     MESSAGE_ACCEPTED: Counter = "tim.message.accepted" {
         unit: "{message}",
-        description: "messages stored for this node's sessions",
+        description: "messages stored for this node's sessions and admin API",
         attributes: [MESSAGING_DESTINATION_TEMPLATE],
     }
 
