@@ -2,13 +2,16 @@
 //! account or room has the same hash in every line.
 
 use crate::operations::rooms::About;
-use tim_core::id::{AccountId, RoomId, SessionId, VirtualRoomId};
+use tim_core::id::{AccountId, Mid, RoomId, SessionId, VirtualRoomId};
 use tim_core::placement::hash;
 use tim_core::tenant::Tenant;
 use tim_node_service::messenger::Chat;
+use tim_store::report::ReportId;
 
 /// Maximum accounts per log line. A call with more logs several lines.
 const ACCOUNTS_PER_LINE: usize = 50;
+/// The part of a report's ID that is logged.
+const REPORT_DIGITS: usize = 32;
 
 /// The accounts, room and connection that a call concerns.
 #[derive(Debug, Clone, Default)]
@@ -17,6 +20,11 @@ pub(crate) struct Concerned {
     room: Option<u64>,
     connection: Option<SessionId>,
     tenant: Option<Tenant>,
+    /// The number of the message that the call deletes.
+    message: Option<u64>,
+    report: Option<String>,
+    /// The decision about the report.
+    outcome: Option<&'static str>,
     /// The `id` of the message that the call sends.
     pub(crate) message_id: Option<i64>,
 }
@@ -64,6 +72,24 @@ impl Concerned {
         self
     }
 
+    /// Sets the message.
+    pub(crate) fn message(mut self, mid: Mid) -> Self {
+        self.message = Some(mid.0);
+        self
+    }
+
+    /// Sets the report. The rest of its ID is the reporter's slot, which could identify the reporter.
+    pub(crate) fn report(mut self, id: &ReportId) -> Self {
+        self.report = Some(id.to_string().chars().take(REPORT_DIGITS).collect());
+        self
+    }
+
+    /// Sets the decision about the report.
+    pub(crate) fn outcome(mut self, outcome: &'static str) -> Self {
+        self.outcome = Some(outcome);
+        self
+    }
+
     /// Logs an operation and its result.
     pub(crate) fn log(&self, administrator: &str, operation: &'static str, result: &'static str) {
         let room_hash = self.room.map(text);
@@ -79,6 +105,9 @@ impl Concerned {
                 room_hash,
                 connection,
                 tenant = self.tenant.as_ref().map(Tenant::as_str),
+                message_number = self.message,
+                report = self.report.as_deref(),
+                outcome = self.outcome,
                 result,
                 "an administrator's call"
             );

@@ -75,9 +75,9 @@ pub(super) async fn delete_message(
     if !actor.principal.is_administered() {
         return annotations::revoke(actor, chat, &number).await;
     }
-    let account = actor.principal.account;
-    let concerned = Concerned::from(&account).chat(&chat);
-    delete(&actor.caller, concerned, (account, chat), &number).await
+    // The log names only the author, because the recipient may have reported the message.
+    let conversation = (actor.principal.account, chat);
+    delete(&actor.caller, Concerned::default(), conversation, &number).await
 }
 
 /// Deletes a message in a room.
@@ -108,7 +108,10 @@ async fn delete(
         let deleted = service.delete_message(&account, &chat, mid).await;
         deleted.map_err(Problem::of_message)
     };
-    caller.change("delete_message", concerned, work).await?;
+    let name_author = |concerned: Concerned, author: &AccountId| concerned.account(author.as_str());
+    caller
+        .make("delete_message", concerned.message(mid), work, name_author)
+        .await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -253,6 +253,7 @@ async fn load(service: &Service, tenant: Option<&Tenant>, id: &str) -> Result<Fi
 
 /// The audit log names the reported account and room, and not the reporter.
 fn subjects(mut concerned: Concerned, filed: &Filed) -> Concerned {
+    concerned = concerned.report(&filed.id);
     if let Some(account) = &filed.report.account {
         concerned = concerned.account(account.as_str());
     }
@@ -399,12 +400,16 @@ pub(super) async fn file(caller: Caller<Operate>, Path(id): Path<String>) -> Res
     Ok(response)
 }
 
-fn already_resolved(earlier: &Resolution) -> Problem {
-    let outcome = if earlier.is_actioned {
+fn outcome_word(resolution: &Resolution) -> &'static str {
+    if resolution.is_actioned {
         "actioned"
     } else {
         "dismissed"
-    };
+    }
+}
+
+fn already_resolved(earlier: &Resolution) -> Problem {
+    let outcome = outcome_word(earlier);
     let observed = format!("{} has already marked the report as {outcome}", earlier.by);
     Problem::new(StatusCode::CONFLICT, &REPORT_ALREADY_RESOLVED, observed)
 }
@@ -434,6 +439,7 @@ pub(super) async fn resolve(
             &format!("longer than {NOTE_BYTES_MAX} bytes"),
         ));
     }
+    let concerned = Concerned::default().outcome(outcome_word(&resolution));
     let if_resolved = if decision.replace == Some(true) {
         IfResolved::Replace
     } else {
@@ -452,8 +458,6 @@ pub(super) async fn resolve(
         }
         Ok(resolved)
     };
-    let filed = caller
-        .make("resolve_report", Concerned::default(), work, subjects)
-        .await?;
+    let filed = caller.make("resolve_report", concerned, work, subjects).await?;
     Ok(Json(filed.into()))
 }

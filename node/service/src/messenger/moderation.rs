@@ -228,10 +228,15 @@ impl Service {
         self.send_path.commit(draft.with_key(key)).await.map(drop)
     }
 
-    /// Erases a message for an administrator, as if its author had revoked it. `account` is the other side of
-    /// a [`Chat::Peer`].
+    /// Erases a message for an administrator, as if its author had revoked it, and returns the author.
+    /// `account` is the other side of a [`Chat::Peer`].
     #[crate::boxed]
-    pub async fn delete_message(&self, account: &AccountId, chat: &Chat, mid: Mid) -> Result<(), Error> {
+    pub async fn delete_message(
+        &self,
+        account: &AccountId,
+        chat: &Chat,
+        mid: Mid,
+    ) -> Result<AccountId, Error> {
         let conversation = chat.conversation(account);
         let entry = self.runtime.databases.entry_by_mid(&conversation, mid).await?;
         let entry = entry.filter(|entry| entry.kind.is_message());
@@ -257,7 +262,8 @@ impl Service {
         let sealed = Envelope::seal(revoke, &author.address, to, Some(mid));
         let draft = Draft::new(&author, (conversation, peer.clone()), operation, sealed);
         drop(entry);
-        self.send_path.commit(draft).await.map(drop)
+        self.send_path.commit(draft).await?;
+        Ok(author.account)
     }
 
     /// Closes a room, removes its members and cancels it. After a failure, another call continues with the

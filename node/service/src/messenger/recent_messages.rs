@@ -185,7 +185,7 @@ impl Service {
             let deletions = Vec::from_iter(batch.iter().map(|mid| self.delete_message(account, &chat, *mid)));
             for outcome in join_all(deletions).await {
                 match outcome {
-                    Ok(()) => erased += 1,
+                    Ok(_) => erased += 1,
                     // The message or its room is gone already.
                     Err(
                         Error::Rule(Refusal::NoSuchMessage | Refusal::NoSuchRoom | Refusal::Cancelled)
