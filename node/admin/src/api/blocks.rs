@@ -33,9 +33,9 @@ pub(super) struct BlockUntil {
 #[into_params(parameter_in = Query)]
 pub(super) struct Page {
     /// Page size, 1 to 1000. Default: 100.
-    limit: Option<u32>,
+    pub(super) limit: Option<u32>,
     /// The `next` value of the previous page. Omit for the first page.
-    cursor: Option<String>,
+    pub(super) cursor: Option<String>,
 }
 
 /// An active block.

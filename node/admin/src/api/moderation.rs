@@ -199,6 +199,25 @@ pub(super) async fn mute(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// Lifts an account's ban from a room. Has no effect if it is not banned.
+///
+/// The account does not become a member, and is not notified.
+#[utoipa::path(delete, path = "/api/v1/rooms/{room}/banned/{account}", tag = "moderation",
+    operation_id = "liftRoomBan", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID.")),
+    responses((status = 204, description = "The account is not banned."), OrProblem))]
+pub(super) async fn lift_ban(
+    caller: Caller<Operate>,
+    Path((room, account)): Path<(RoomRef, AccountRef)>,
+) -> Result<StatusCode, Problem> {
+    let service = Arc::clone(&caller.service);
+    let room = caller.room("room", &room).await?;
+    let banned = caller.account("account", &account).await?;
+    let concerned = Concerned::from(&room).account(banned.as_str());
+    let work = async move { Ok(service.lift_room_ban(&room, &banned).await?) };
+    caller.change("lift_room_ban", concerned, work).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 /// Closes or reopens a room, makes it private, hides its earlier history, or lets only its leaders send.
 #[utoipa::path(patch, path = "/api/v1/rooms/{room}/settings", tag = "moderation",
     operation_id = "configureRoom", params(("room" = RoomRef, Path, description = "Room ID.")),

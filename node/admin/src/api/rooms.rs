@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::RoomOperation;
 use tim_core::id::AccountId;
-use tim_node_service::{Principal, RoomList};
+use tim_node_runtime::clock;
+use tim_node_service::{Principal, RoomList, Service};
 use tim_wire::TimRoomBean;
 use utoipa::{IntoParams, ToSchema};
 
@@ -144,6 +145,31 @@ pub(super) struct Accounts {
     /// Cursor for the next page. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
+    /// The mutes of this page's members. Only with `mutes=true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mutes: Option<Vec<ActiveMute>>,
+}
+
+/// A mute that has not ended.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ActiveMute {
+    /// Account ID.
+    account: AccountIdentifier,
+    /// Its end, in Unix milliseconds.
+    until_unix_millis: i64,
+}
+
+/// Selects a page of members.
+#[derive(Debug, Deserialize, IntoParams, ToSchema)]
+#[into_params(parameter_in = Query)]
+pub(super) struct MemberPage {
+    /// Page size, 1 to 1000. Default: 100.
+    limit: Option<u32>,
+    /// The `next` value of the previous page. Omit for the first page.
+    cursor: Option<String>,
+    /// Also returns the mutes of the page's members. Default: false.
+    mutes: Option<bool>,
 }
 
 /// Returns one page of a sorted list, and the cursor for the next.
@@ -167,6 +193,17 @@ pub(super) async fn accounts(
     list: RoomList<'_>,
     page: Page,
 ) -> Result<Json<Accounts>, Problem> {
+    accounts_and_mutes(caller, operation, room, list, page, false).await
+}
+
+async fn accounts_and_mutes(
+    caller: &Caller<Read>,
+    operation: &'static str,
+    room: &RoomRef,
+    list: RoomList<'_>,
+    page: Page,
+    wants_mutes: bool,
+) -> Result<Json<Accounts>, Problem> {
     let room = caller.room("room", room).await?;
     let (limit, cursor) = page.bounds()?;
     let after = cursor.filter(|cursor| !cursor.is_empty()).map(AccountId::new);
@@ -178,15 +215,40 @@ pub(super) async fn accounts(
     })?;
     let access = &caller.service.access;
     let work = async {
-        Ok(access
+        let page = access
             .room_list_page(&room, list, caller.tenant(), after, limit)
-            .await?)
+            .await?;
+        let mutes = if wants_mutes {
+            Some(active_mutes(&caller.service, &room, &page.accounts).await?)
+        } else {
+            None
+        };
+        Ok(Accounts {
+            accounts: identifiers(&page.accounts),
+            next: page.next.map(String::from),
+            mutes,
+        })
     };
-    let page = caller.read(operation, work).await?;
-    Ok(Json(Accounts {
-        accounts: identifiers(&page.accounts),
-        next: page.next.map(String::from),
-    }))
+    Ok(Json(caller.read(operation, work).await?))
+}
+
+async fn active_mutes(
+    service: &Service,
+    room: &tim_core::id::RoomId,
+    members: &[AccountId],
+) -> Result<Vec<ActiveMute>, Problem> {
+    let ends = service.runtime.databases.mute_ends(room, members).await;
+    let now_ms = clock::wall_ms();
+    let mut mutes = Vec::new();
+    for (account, until_unix_millis) in members.iter().zip(ends.map_err(Problem::database)?) {
+        if until_unix_millis > now_ms {
+            mutes.push(ActiveMute {
+                account: account.into(),
+                until_unix_millis,
+            });
+        }
+    }
+    Ok(mutes)
 }
 
 impl RoomChange {
@@ -336,14 +398,24 @@ pub(super) async fn cancel(
 
 /// Lists a room's members.
 #[utoipa::path(get, path = "/api/v1/rooms/{room}/members", tag = "rooms",
-    operation_id = "listRoomMembers", params(("room" = RoomRef, Path, description = "Room ID."), Page),
+    operation_id = "listRoomMembers", params(("room" = RoomRef, Path, description = "Room ID."), MemberPage),
     responses((status = 200, description = "A page of members.", body = Accounts), OrProblem))]
 pub(super) async fn members(
     caller: Caller<Read>,
     Path(room): Path<RoomRef>,
-    Params(page): Params<Page>,
+    Params(MemberPage { limit, cursor, mutes }): Params<MemberPage>,
 ) -> Result<Json<Accounts>, Problem> {
-    accounts(&caller, "list_room_members", &room, RoomList::Members, page).await
+    let page = Page { limit, cursor };
+    let wants_mutes = mutes == Some(true);
+    accounts_and_mutes(
+        &caller,
+        "list_room_members",
+        &room,
+        RoomList::Members,
+        page,
+        wants_mutes,
+    )
+    .await
 }
 
 /// Lists the members of a room that an account is in.

@@ -123,6 +123,7 @@ routes! {
     moderation::delete_room_message:    Operate, OwnTenant, NoBots;
     moderation::erase_recent:           Operate, OwnTenant, NoBots;
     moderation::mute:                   Operate, OwnTenant, NoBots;
+    moderation::lift_ban:               Operate, OwnTenant, NoBots;
     moderation::configure:              Operate, OwnTenant, NoBots;
     moderation::remove_reaction:        Operate, OwnTenant, NoBots;
     reports::list:                      Operate, OwnTenant, NoBots;

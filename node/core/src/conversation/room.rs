@@ -55,6 +55,7 @@ pub enum RoomOperation {
     /// Adds an account (rtype 12).
     Pull,
     /// Removes a member (rtype 13).
+    /// From the system, it lifts a ban.
     Kick,
     /// Leaves the room and blocks it, so that the sender cannot be added again (rtype 14).
     Block,

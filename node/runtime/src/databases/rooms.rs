@@ -99,6 +99,18 @@ impl Databases {
         self.standings_of(asked.collect()).await
     }
 
+    /// Returns when the mute of each account in a room ends, in Unix milliseconds; 0 for none.
+    #[crate::boxed]
+    pub async fn mute_ends(&self, room: &RoomId, accounts: &[AccountId]) -> Result<Vec<i64>, Report> {
+        let conversation = placement::room_conversation(room);
+        let asked = accounts
+            .iter()
+            .map(|account| (conversation, account.clone()))
+            .collect();
+        let rows = self.member_rows(asked).await?.into_iter();
+        Ok(rows.map(|row| row.map_or(0, |row| row.muted_until_ms)).collect())
+    }
+
     /// [`Self::member`] without the cache.
     #[crate::boxed]
     pub async fn room_member(

@@ -141,6 +141,19 @@ impl Service {
             .await
     }
 
+    /// Lifts a ban from a room for an administrator, without adding the account. Repeating it is no error.
+    #[crate::boxed]
+    pub async fn lift_room_ban(&self, room: &RoomId, account: &AccountId) -> Result<(), Error> {
+        self.access.room(room).await?.ok_or(Error::NoSuchRoom(None))?;
+        let row = self.runtime.databases.room_member(room, account).await?;
+        if !row.is_some_and(|row| row.standing.is_banned()) {
+            return Ok(());
+        }
+        let system = Principal::system();
+        self.moderate(&system, (room, account), RoomOperation::Kick, Bytes::new())
+            .await
+    }
+
     /// Changes the settings that are given. The principal is a manager or [`Principal::system`].
     #[crate::boxed]
     pub async fn configure_room(

@@ -194,6 +194,22 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
         people.sees(&format!("{path}/banned"), "accounts").await,
         json!([carol])
     );
+    for _ in 0..2 {
+        people.done("DELETE", &format!("{path}/banned/{carol}")).await;
+    }
+    assert_eq!(
+        people.sees(&format!("{path}/banned"), "accounts").await,
+        json!([])
+    );
+    let mute = format!("{path}/muted/{alice}");
+    for (seconds, expected) in [(3_600, json!(alice)), (0, Value::Null)] {
+        assert_eq!(
+            people.does("PUT", &mute, json!({"seconds": seconds})).await.0,
+            204
+        );
+        let mutes = people.sees(&format!("{path}/members?mutes=true"), "mutes").await;
+        assert!(mutes[0]["account"] == expected && mutes[1].is_null(), "{mutes}");
+    }
     people
         .done("PUT", &format!("/accounts/{alice}/blocked-rooms/{room}"))
         .await;

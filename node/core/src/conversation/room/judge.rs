@@ -97,6 +97,7 @@ pub(crate) fn judge(
         RoomOperation::Cancel if of.is_by_declarer() => of.cancel_declared(),
         RoomOperation::Ban if of.is_by_declarer() => Ok(of.banned()),
         RoomOperation::Ban if room.is_run_by_backend() => of.ban(),
+        RoomOperation::Kick if of.lifts_ban() => of.lift_ban(),
         _ if room.is_mirror() && !room.is_open_declared() => Err(Refusal::NotAllowed),
         RoomOperation::Create => Err(Refusal::NoSuchRoom),
         RoomOperation::Join => of.join(submission.content_hash),

@@ -244,6 +244,21 @@ impl Operation<'_> {
         self.part(row, standing, EntryKind::Unannounced, false)
     }
 
+    /// Returns whether a kick removes a ban, which only the system can do.
+    pub(super) fn lifts_ban(&self) -> bool {
+        *self.sender == AccountId::system() && self.row(self.target).standing.is_banned()
+    }
+
+    pub(super) fn lift_ban(&self) -> Result<Step, Refusal> {
+        self.not_cancelled()?;
+        let row = self.row(self.target);
+        let standing = Standing {
+            room: Relation::None,
+            account: keeps_block(row.standing.account),
+        };
+        Ok(self.part(row, standing, EntryKind::Unannounced, false))
+    }
+
     pub(super) fn block(&self) -> Result<Step, Refusal> {
         self.not_founder()?;
         let row = self.row(self.sender);

@@ -42,6 +42,18 @@ fn managers_revoke_but_do_not_edit_messages_of_lower_ranks() {
 }
 
 #[test]
+fn administrator_lifts_a_ban_without_adding_the_account() {
+    let mut world = World::with_members(false);
+    world.done("f", "p", RoomOperation::Ban);
+    assert_eq!(world.ask("f", "p", Kick).err(), Some(Refusal::NothingPending));
+    assert_eq!(world.ask(SYSTEM, "q", Kick).err(), Some(Refusal::NotAllowed));
+    world.done(SYSTEM, "p", Kick);
+    assert_eq!(world.standing("p"), Standing::default());
+    world.done("p", "p", Join);
+    assert_eq!(world.standing("p"), Standing::MEMBER);
+}
+
+#[test]
 fn administrator_deletes_a_message_of_a_former_member() {
     let mut world = World::with_members(false);
     let said = world.done("p", "p", Message);
