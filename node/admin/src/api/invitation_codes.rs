@@ -6,6 +6,7 @@ use super::idempotency::{IdempotencyKey, Replayable};
 use crate::access::{Admin, Caller, Concerned, Operate, Read};
 use crate::problem::Problem;
 use axum::Json;
+use axum::extract::RawQuery;
 use axum::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -62,6 +63,15 @@ pub(super) struct InvitationCodes {
     registration: &'static str,
     /// Oldest first, at most 1000.
     codes: Vec<InvitationCode>,
+    /// The tenants that may have codes of their own. Only with `domains=true`, and without a domain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    domains: Option<Vec<String>>,
+}
+
+/// The list's parameters beside the domain.
+#[derive(Deserialize)]
+struct ListOptions {
+    domains: Option<bool>,
 }
 
 impl From<Code> for InvitationCode {
@@ -119,14 +129,27 @@ pub(super) async fn create(
 /// It returns either one tenant's codes, or those without a domain.
 #[utoipa::path(get, path = "/api/v1/invitation-codes", tag = "accounts",
     operation_id = "listInvitationCodes",
-    params(("domain" = Option<String>, Query, description = "The codes' tenant. Default: the token's tenant, if it has one.")),
+    params(("domain" = Option<String>, Query, description = "The codes' tenant. Default: the token's tenant, if it has one."),
+        ("domains" = Option<bool>, Query, description = "Also lists the tenants that may have codes. Default: false.")),
     responses((status = 200, description = "The codes.", body = InvitationCodes), OrProblem))]
 pub(super) async fn list(
     caller: Caller<Read>,
     Domain(tenant): Domain,
+    RawQuery(query): RawQuery,
 ) -> Result<Json<InvitationCodes>, Problem> {
-    let work = async { Ok(caller.service.accounts.invitation_codes(tenant.as_ref()).await?) };
-    let codes: Vec<Code> = caller.read("list_invitation_codes", work).await?;
+    let options = serde_urlencoded::from_str::<ListOptions>(&query.unwrap_or_default())
+        .map_err(|_| Problem::field("domains", "must be true or false"))?;
+    let accounts = &caller.service.accounts;
+    let work = async {
+        // A tenant's token always has a domain, so it learns of no other tenant.
+        let domains = if options.domains == Some(true) && tenant.is_none() {
+            Some(accounts.domains_with_invitation_codes().await?)
+        } else {
+            None
+        };
+        Ok((accounts.invitation_codes(tenant.as_ref()).await?, domains))
+    };
+    let (codes, domains) = caller.read("list_invitation_codes", work).await?;
     let config = &caller.service.runtime.config;
     let domain = tenant.as_ref().map(Tenant::as_str);
     let admission = config.admission(domain.unwrap_or_default());
@@ -134,6 +157,7 @@ pub(super) async fn list(
         domain: domain.map(str::to_owned),
         registration: admission.registration().as_str(),
         codes: codes.into_iter().map(InvitationCode::from).collect(),
+        domains,
     }))
 }
 

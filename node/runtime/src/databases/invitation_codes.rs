@@ -2,9 +2,9 @@
 
 use super::Databases;
 use tim_catalogue::Report;
-use tim_core::invitation_code::{Code, Codes};
+use tim_core::invitation_code::{Code, Codes, Issuer};
 use tim_core::tenant::Tenant;
-use tim_store::token::{self, invitation_codes_id};
+use tim_store::token::{self, CODE_ISSUERS_ID, invitation_codes_id};
 
 impl Databases {
     #[crate::boxed]
@@ -14,6 +14,26 @@ impl Databases {
             token::list_items(&database, epoch, id).await
         });
         found.await.map(Codes)
+    }
+
+    #[crate::boxed]
+    pub async fn code_issuers(&self) -> Result<Vec<Issuer>, Report> {
+        let found = self.at(CODE_ISSUERS_ID, false, |database, epoch| async move {
+            token::list_items(&database, epoch, CODE_ISSUERS_ID).await
+        });
+        found.await
+    }
+
+    /// `change` may run more than once.
+    #[crate::boxed]
+    pub async fn change_code_issuers(
+        &self,
+        change: &(dyn Fn(Vec<Issuer>) -> Vec<Issuer> + Send + Sync),
+    ) -> Result<(), Report> {
+        let changed = self.at(CODE_ISSUERS_ID, true, |database, epoch| async move {
+            token::change_items(&database, epoch, CODE_ISSUERS_ID, change).await
+        });
+        changed.await.map(drop)
     }
 
     /// Returns `false` if the list has too many codes.

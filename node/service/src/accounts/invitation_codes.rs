@@ -8,10 +8,13 @@ use super::requester::Secret;
 use super::{Accounts, Requester};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
+use std::collections::BTreeSet;
 use tim_catalogue::administration::{NO_SUCH_INVITATION_CODE, TOO_MANY_INVITATION_CODES};
 use tim_catalogue::protocol::{INVITATION_CODE_BUSY, INVITATION_CODE_INVALID};
 use tim_core::id::AccountId;
-use tim_core::invitation_code::{CODES_MAX, Code, CodeHash, Codes, Refusal, Reservation, new_code};
+use tim_core::invitation_code::{
+    CODES_MAX, Code, CodeHash, Codes, Issuer, Refusal, Reservation, new_code, with_issuer,
+};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{clock, random};
 use tim_store::{Account, Created};
@@ -81,6 +84,11 @@ impl Accounts {
             used: 0,
             reservations: Vec::new(),
         };
+        // First, so that a failure leaves no code that the list of all tenants misses.
+        if let Some(tenant) = tenant {
+            let note = |issuers: Vec<Issuer>| with_issuer(issuers, tenant.as_str(), &code);
+            self.runtime.databases.change_code_issuers(&note).await?;
+        }
         if !self.runtime.databases.add_invitation_code(tenant, &code).await? {
             let detail = format!("{CODES_MAX} invitation codes are valid already");
             return Err(Error::refused(
@@ -106,6 +114,20 @@ impl Accounts {
     pub async fn invitation_codes(&self, tenant: Option<&Tenant>) -> Result<Vec<Code>, Error> {
         let codes = self.runtime.databases.invitation_codes(tenant).await?;
         Ok(codes.valid(clock::wall_ms()).cloned().collect())
+    }
+
+    /// Returns the tenants that may have valid codes, sorted.
+    #[crate::boxed]
+    pub async fn domains_with_invitation_codes(&self) -> Result<Vec<String>, Error> {
+        let mut issuers = self.runtime.databases.code_issuers().await?;
+        let now_ms = clock::wall_ms();
+        issuers.retain(|(_, end_ms)| *end_ms > now_ms);
+        let mut domains = BTreeSet::from_iter(issuers.into_iter().map(|(domain, _)| domain));
+        // Version 0.8 noted no issuers.
+        for tenant in &self.runtime.config.tenants.list {
+            domains.insert(tenant.domain.clone());
+        }
+        Ok(Vec::from_iter(domains))
     }
 
     /// Revokes a code, given its ID or the code itself, and returns it. Its accounts stay.
@@ -135,6 +157,11 @@ impl Accounts {
             .databases
             .change_invitation_codes(Some(tenant), &clear)
             .await?;
+        let remove = |mut issuers: Vec<Issuer>| {
+            issuers.retain(|(domain, _)| domain != tenant.as_str());
+            issuers
+        };
+        self.runtime.databases.change_code_issuers(&remove).await?;
         Ok(())
     }
 

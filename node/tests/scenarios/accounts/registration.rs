@@ -151,6 +151,16 @@ async fn tenant_code_admits_only_to_its_tenant_until_that_is_erased() {
         404
     );
 
+    let with_domains = format!("{CODES}?domains=true");
+    let (_, confined) = it.call(0, &own.token, ("GET", &with_domains), Value::Null).await;
+    assert!(
+        confined["codes"].is_array() && confined["domains"].is_null(),
+        "{confined}"
+    );
+    let mut expected = ["", "bank", raw::DOMAIN];
+    expected.sort_unstable();
+    assert_eq!(it.get(0, &with_domains).await.1["domains"], json!(expected));
+
     it.erase_tenant(raw::DOMAIN).await;
     assert_eq!(register(port, "bob", code).await, "4105 TIM-P157");
     for query in ["domain=bank", "domain=", "ignored=1"] {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tim_core::id::{AccountId, Epoch};
-use tim_core::invitation_code::Code;
+use tim_core::invitation_code::{Code, Issuer};
 use tim_core::journal::Kind;
 use tim_core::tenant::Tenant;
 
@@ -32,6 +32,9 @@ pub fn invitation_codes_id(tenant: Option<&Tenant>) -> Vec<u8> {
     let suffix = tenant.map(|tenant| format!(" of {}", tenant.as_str()));
     format!("invitation codes{}", suffix.unwrap_or_default()).into_bytes()
 }
+
+/// The ID that places the list of tenants with codes.
+pub const CODE_ISSUERS_ID: &[u8] = b"tenants with invitation codes";
 
 /// A bot's endpoint, and the key of its signatures. It is stored with postcard, so its fields are fixed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +75,15 @@ impl Item for Code {
             hash: self.hash,
             used,
         })
+    }
+}
+
+impl Item for Issuer {
+    const TABLE: &'static Table = &INVITATION_CODE;
+    const ID: fn(&Self) -> &[u8] = |(domain, _)| domain.as_bytes();
+
+    fn withdrawal(&self, _: &[u8], _: Option<&Self>) -> Option<Withdrawal> {
+        None
     }
 }
 
