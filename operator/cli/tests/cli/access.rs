@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use crate::common::{Place, await_that, ensure_node_program, request};
+use crate::common::{Place, await_that, ensure_node_program, request, response};
 
 /// The hashes of the tokens with 43 times the letter `a`, and `b`.
 const HASHES: [&str; 2] = [
@@ -63,5 +63,11 @@ fn a_token_is_replaced_on_a_node_whose_update_waits() {
     place.edit(HASHES[1], HASHES[0]);
     await_that("the change is reverted", || statuses() == ["200", "401"]);
     assert_eq!(place.status()["nodes"][0]["pid"], node["pid"]);
+    // A node learns of the pause only from the supervisor's status requests.
+    await_that("the console has the verdict of tim status", || {
+        let header = format!("Authorization: Bearer tim-admin-{}", "a".repeat(43));
+        let overview = response(node["adminUrl"].as_str().unwrap(), "GET /api/v1/cluster", &header);
+        overview.contains(&format!("\"verdict\":{}", place.status()["verdict"]))
+    });
     assert_eq!(place.exit_code(&["down"]), 0);
 }

@@ -68,7 +68,7 @@ fn pods_that_await_their_containers_are_progress() {
 fn first_start_waits_for_the_database_and_not_for_the_address() {
     let mut waiting = observed(("Progressing", "True"), "in progress", 3);
     let host = observed(("HostReady", "False"), "TIM-K202 no address", 3);
-    waiting.conditions.extend(host.conditions);
+    waiting.conditions.extend(host.snapshot.conditions);
     for node in &mut waiting.nodes {
         node.present = false;
     }

@@ -340,7 +340,7 @@ pub(crate) fn http(url: &str, method: &str, path: &str) -> String {
     )
 }
 
-pub(crate) fn request(url: &str, what: &str, headers: &str) -> String {
+fn send(url: &str, what: &str, headers: &str) -> TcpStream {
     let authority = url.split("//").nth(1).unwrap().split('/').next().unwrap();
     let mut stream = TcpStream::connect(authority).unwrap();
     stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
@@ -349,9 +349,21 @@ pub(crate) fn request(url: &str, what: &str, headers: &str) -> String {
         "{what} HTTP/1.1\r\nHost: {authority}\r\n{headers}\r\n\r\n"
     )
     .unwrap();
+    stream
+}
+
+pub(crate) fn request(url: &str, what: &str, headers: &str) -> String {
     let mut line = String::new();
-    let _ = BufReader::new(stream).read_line(&mut line);
+    let _ = BufReader::new(send(url, what, headers)).read_line(&mut line);
     line
+}
+
+/// As [`request`], but returns the whole response.
+pub(crate) fn response(url: &str, what: &str, headers: &str) -> String {
+    let mut text = String::new();
+    let headers = format!("{headers}\r\nConnection: close");
+    let _ = send(url, what, &headers).read_to_string(&mut text);
+    text
 }
 
 /// Returns whether a WebSocket upgrade succeeds.
