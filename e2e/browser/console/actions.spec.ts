@@ -30,12 +30,16 @@ test.beforeEach(async ({ cluster, request }) => {
   await expect.poll(async () => (await request.get(`${cluster.adminUrl}api/v1/bots`, { headers })).status()).toBe(200);
 });
 
-async function takeSecret(tab: Tab): Promise<string> {
-  const secret = await tab.at("dialog input[readonly]").inputValue();
+async function dismiss(tab: Tab): Promise<void> {
   await pick(tab, "Done");
   // The dialog's close event reloads the page, which would remove a dialog that opens before it.
   await expect(tab.at("dialog")).toHaveCount(0);
   await settled(tab);
+}
+
+async function takeSecret(tab: Tab): Promise<string> {
+  const secret = await tab.at("dialog input[readonly]").inputValue();
+  await dismiss(tab);
   return secret;
 }
 
@@ -74,8 +78,16 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   await act(tab, "Add member", { name: erin.account });
   await expect(fact(tab, "Members")).toHaveText("2");
   await checkAppearance(tab, "room");
-  for (const label of ["Make owner", "Mute", "Ban", "Close room", "Reopen room"]) await act(tab, label);
+  await tab.shows("#page", "No invitation is open.");
+  for (const label of ["Make owner", "Mute"]) await act(tab, label);
+  await expect(tab.at("section:has(h2:text-is('Muted')) a")).toHaveCount(1);
+  await act(tab, "Unmute");
+  await tab.shows("#page", "No member is muted.");
+  for (const label of ["Ban", "Close room", "Reopen room"]) await act(tab, label);
   await tab.shows("section:has(h2:text('Banned from')) a", MARKUP);
+  await act(tab, "Lift ban");
+  await tab.shows("#page", "No account is banned from this room.");
+  await expect(fact(tab, "Members")).toHaveText("1");
   await go(tab, "Rooms");
   await tab.click("#page a", MARKUP);
   await act(tab, "Delete room");
@@ -110,7 +122,16 @@ test("an administrator manages accounts, rooms, bots and codes", async ({ open, 
   await tab.shows("#page", "No accounts match");
   await tab.enter("#page [name=name]", dave.name);
   await act(tab, "Set password", { password: "another one" });
+  const isSessions = (url: URL) => url.pathname.endsWith("/sessions");
+  await tab.page.route(isSessions, (route) =>
+    route.request().method() === "DELETE"
+      ? route.fulfill({ json: { sessions: 0, missingNodes: ["chat-2"] } })
+      : route.fallback(),
+  );
   await act(tab, "Log out");
+  await tab.shows("dialog", /Not complete on every node.*chat-2 did not respond/);
+  await dismiss(tab);
+  await tab.page.unroute(isSessions);
   await act(tab, "Rename", { nickname: "David" });
   expect(tab.page.url()).not.toContain("dave");
   await press(tab, "Delete account");
@@ -152,10 +173,10 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await switchToken(tab, cluster.tokens?.operate);
   await expect(tab.at("#page button")).toHaveText(["Rename", "Log out", "Ban account"]);
   await go(tab, "Invitation codes");
-  await tab.shows("#page", /Without a domain.*no valid codes/);
-  await tab.enter("#page [name=domain]", "shop");
-  await tab.shows("#page tr", "for the shop");
+  await expect(tab.at("#page [data-label=Tenant]")).toHaveText(["shop"]);
   await act(tab, "Revoke");
+  await tab.shows("#page", "There are no valid codes");
+  await tab.enter("#page [name=domain]", "shop");
   await tab.shows("#page", /Valid only in shop.*no valid codes/);
 
   // One report a page, as if its reporter had supplied the text.
@@ -191,4 +212,9 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await expect(tab.at("#page p:has(.badge)")).toHaveText([/Actioned.*<img/, /Dismissed/]);
   await act(tab, "Change decision", { note: "checked again" });
   await expect(tab.at("#page p:has(.badge)")).toHaveText([/Actioned.*checked again/, /Dismissed/]);
+  // One hash, which is the author's.
+  const deletion = new RegExp(`delete_message\\W+account_hash\\W+\\w{16}\\W+message_number\\W+${mid}\\b`);
+  for (const line of [deletion, /resolve_report.*report\W+\w{32}\W+outcome\W+dismissed/]) {
+    await expect.poll(() => cluster.log()).toMatch(line);
+  }
 });

@@ -76,12 +76,18 @@ test.describe("one node", () => {
         databases: [{ name: "d0", percent: 50, targetPercent: 100, plannedPercent: 100, bytes: 1, daysUntilFull: 9 }],
         plan: { id: "plan-0123abcd", bytes: 1, seconds: 2, moves, layout: [{ from: 0, database: "d0" }] },
       };
+      overview.health.reason = markup;
+      const peer = { name: markup, number: 2, sinceUnixMs: 0, oldestOwedSeconds: 9, filesMissing: 0, cause };
+      const peers = [{ ...peer, state: "Unreachable", owed: 1200, clockOffsetMs: null }];
+      overview.dataCenter = { name: "east", number: 1, phase: "Active", peers };
       await route.fulfill({ json: overview });
     });
     await signIn(tab, cluster);
     for (const place of ["#updated", "#nodes", "#databases", "#problems", "#capacity", "#rewind", "#slow"])
       await tab.shows(place, markup);
     await tab.shows("#slow", /2,040 ms timeout.*database \(d0\) 2,000 ms.*Trace 4bf92f.*Message 77/s);
+    await tab.shows("#health", markup);
+    await tab.shows("#centres", /<img.*Unreachable Unconfirmed changes: 1,200\. TIM-S100/);
     await expect(tab.at("img, #rewind button")).toHaveCount(0);
 
     await press(tab, "Sign out");
@@ -151,6 +157,7 @@ test.describe("three nodes", () => {
       await expect(cells(tab, "#nodes", name)).toHaveText(["Unreachable", "–", "–", "–"]);
     }
     await expect(fact(tab, "Nodes serving")).toHaveText("1 of 3");
+    await tab.shows("#health", /DEGRADED.*2 of 3 nodes are not responding: chat-1, chat-2/);
     await expect(fact(tab, "Sessions")).toHaveText(["0", "Excludes 2 nodes"]);
     await tab.shows("#problems li", /chat-0 TIM-N111 .*Fix: /);
     await tab.shows("#problems li", /TIM-N104 not responding/);

@@ -63,11 +63,12 @@ test("accounts and rooms are sorted and found by their shown names", async ({ op
   const declared = (await (await request.get(url, { headers })).json()).room;
   await go(tab, "Rooms");
   await tab.enter("#page [name=name]", name);
-  await expect(tab.at("#page h2")).toHaveText(["Refund", "Moderators", "Members", "Banned from the room"]);
+  await expect(tab.at("#page h2")).toHaveText(["Refund", "Moderators", "Members", "Muted", "Banned from the room"]);
   const facts = { "Room ID": declared, "Declared name": name, "Slow mode": "30 s", Archived: "Yes", Revision: "7" };
   for (const [term, value] of Object.entries(facts)) await expect(fact(tab, term).first()).toHaveText(value);
   await tab.shows("#page", "Only moderators can send");
   await tab.shows("#page", "Your backend declares this room");
+  await expect(tab.page.getByRole("button", { name: "Remove", exact: true })).toHaveCount(2);
 
   const posted = await request.post(`${url}/messages`, { headers: admin, data: { id: 1, text: "Refund issued" } });
   await ann.report({ room: declared }, { reason: "spam", mid: (await posted.json()).message.number });

@@ -6,7 +6,7 @@ import { call, may } from "./api.js";
 import { accountStatus, ban, eraseRecent, unban } from "./ban.js";
 import { action, domainLabel } from "./dialogs.js";
 import { actions, badge, card, element, fact, isolated, saveAs, temporaryUrl } from "./dom.js";
-import { size, time } from "./format.js";
+import { integer, size, time } from "./format.js";
 import { identityCards, logoutCaveat } from "./identities.js";
 import { linkTo, namedRoom, PAGE_SIZE, subjectOf, table, withHandle } from "./lists.js";
 import { reportsAbout } from "./reports.js";
@@ -152,10 +152,15 @@ async function saveExport(account, first) {
 
 /** @type {View} */
 export async function accountView({ id: account = "" }) {
-  const [state, profile, { devices }, rooms] = await Promise.all([
+  const [state, profile, { devices }, sessions, rooms] = await Promise.all([
     call("GET /accounts/{account}", { account }),
     call("GET /accounts/{account}/profile", { account }),
     call("GET /accounts/{account}/devices", { account }),
+    // The page stays usable while the account's presence is unavailable.
+    call("GET /accounts/{account}/sessions", { account }).then(
+      ({ sessions }) => integer(sessions.length),
+      () => "Unknown",
+    ),
     table(
       "It is in no room.",
       async (cursor) => {
@@ -222,6 +227,7 @@ export async function accountView({ id: account = "" }) {
     profile.handle ? fact("Verified handle", profile.handle) : "",
     state.domain && fact(domainLabel(), state.domain),
     fact("Created", time(state.createdUnixMillis)),
+    fact("Sessions", sessions),
     fact("Status", accountStatus(state.blockedUntilUnixMillis, profile.deactivated)),
     ...(profile.bot ? await botFacts(account, devices) : []),
   );

@@ -2,16 +2,16 @@
 
 /** @import { Account, View } from "./types.d.ts" */
 import { PASSWORD } from "./account.js";
-import { call } from "./api.js";
+import { call, describe } from "./api.js";
 import { accountStatus, unban } from "./ban.js";
 import { action, domainFields } from "./dialogs.js";
-import { actions, card, element, hashOf, isolated, link } from "./dom.js";
+import { actions, card, element, errorNote, hashOf, isolated, link } from "./dom.js";
 import { searchableList } from "./find.js";
-import { time } from "./format.js";
+import { integer, time } from "./format.js";
 import { domainCell, linkTo, namedAccount, PAGE_SIZE, table } from "./lists.js";
 
 /** @type {(page: string, account: Account) => Record<string, Node | string>} */
-export const accountRow = (page, item) => ({
+const accountRow = (page, item) => ({
   Name: element(
     "div",
     "",
@@ -42,6 +42,24 @@ async function bansView() {
   return [card("Banned accounts", [link("#accounts", "All accounts")], list)];
 }
 
+/** A deleted account is in no list, although its data is still being erased. */
+async function deletionsNote() {
+  const { deletions } = await call("GET /deletions");
+  return deletions.length > 0 ? element("p", "muted", `Deletions in progress: ${integer(deletions.length)}`) : "";
+}
+
+/**
+ * Returns the list of accounts or bots.
+ * @type {(page: "accounts" | "bots", domain?: string) => Promise<(HTMLElement | string)[]>}
+ */
+export async function accountList(page, domain) {
+  const [list, deletions] = await Promise.all([
+    searchableList(page, domain, (account) => accountRow(page, account)),
+    deletionsNote().catch((error) => errorNote(describe(error))),
+  ]);
+  return [...list, deletions];
+}
+
 /** @type {View} */
 export async function accountsView({ domain, state }) {
   if (state === "banned") return bansView();
@@ -57,6 +75,6 @@ export async function accountsView({ domain, state }) {
     next: ({ account }) => hashOf("accounts", { id: account }),
     done: "The account is created.",
   });
-  const list = await searchableList("accounts", domain, (account) => accountRow("accounts", account));
+  const list = await accountList("accounts", domain);
   return [card("Accounts", [link("#accounts?state=banned", "Banned accounts"), create], ...list)];
 }

@@ -5,6 +5,18 @@
 /** Longer than the default of `admin.request_timeout_millis`, whose error says more. */
 const TIMEOUT_MS = 20_000;
 
+/**
+ * Replaces the API's remedies that are about requests.
+ * @type {Record<string, string>}
+ */
+const REMEDIES = {
+  "TIM-A104": "correct that value",
+  "TIM-A105": "use Find on the page Accounts",
+  "TIM-A120": "use Find on the page Rooms",
+  "TIM-A121": "check the current state, which another person may have changed",
+};
+const NAMES_A_ROUTE = /\/api\/v1|\b(GET|PUT|POST|PATCH|DELETE) \//;
+
 /** @type {{ token: string, permissions?: Permissions, onRejected?: (reason: string) => void } | undefined} */
 let session;
 
@@ -57,6 +69,14 @@ function urlOf(template, parameters) {
   return `api/v1${path}${query.size > 0 ? `?${query}` : ""}`;
 }
 
+/** @type {(problem: { code: string, detail: string, remedy: string }, status: number, token: string) => string} */
+function explain({ code, detail, remedy }, status, token) {
+  // The API's own remedy for this status is about the request header.
+  const again = token.startsWith("tim-console-") ? "sign in again" : "enter a current admin token of this cluster";
+  const fix = status === 401 ? again : (REMEDIES[code] ?? remedy);
+  return NAMES_A_ROUTE.test(fix) ? `${code} ${detail}.` : `${code} ${detail}. Fix: ${fix}.`;
+}
+
 /**
  * @template {keyof Routes} Route
  * @param {Route} route
@@ -68,6 +88,7 @@ export async function call(route, parameters = {}, { body, timeoutMs = TIMEOUT_M
   const own = session;
   if (!own) throw new ApiError("You have signed out.");
   const [method, template = ""] = route.split(" ");
+  const outcome = method === "GET" ? "" : " The change may have been made.";
   const response = await fetch(urlOf(template, parameters), {
     method,
     headers: { Authorization: `Bearer ${own.token}`, ...(body && { "Content-Type": "application/json" }) },
@@ -75,7 +96,6 @@ export async function call(route, parameters = {}, { body, timeoutMs = TIMEOUT_M
     cache: "no-store",
     signal: AbortSignal.timeout(timeoutMs),
   }).catch(() => {
-    const outcome = method === "GET" ? "" : " The change may have been made.";
     throw new ApiError(`The node is not responding. Check the connection or open another node.${outcome}`);
   });
   const isFile = response.ok && response.headers.get("Content-Type") === "application/octet-stream";
@@ -83,13 +103,10 @@ export async function call(route, parameters = {}, { body, timeoutMs = TIMEOUT_M
   const content = await (isFile ? response.blob() : response.json()).catch(() => null);
   if (session !== own) throw new ApiError("You have signed out.");
   const { ok, status } = response;
-  if (ok && (content || method !== "GET")) return content;
-  // The API's own remedy for this status is about the request header.
-  const again = own.token.startsWith("tim-console-") ? "sign in again" : "enter a current admin token of this cluster";
-  const remedy = status === 401 ? again : content?.remedy;
+  if (ok && (content || status === 204)) return content;
   const reason = content?.code
-    ? `${content.code} ${content.detail}. Fix: ${remedy}.`
-    : `Unexpected response (HTTP ${status}).`;
+    ? explain(content, status, own.token)
+    : `Unexpected response (HTTP ${status}).${outcome}`;
   // Polling with a wrong token would use up this address's rate limit.
   if (status === 401 || (route === "GET /cluster" && [403, 429].includes(status))) own.onRejected?.(reason);
   throw Object.assign(new ApiError(reason), { status });

@@ -52,7 +52,7 @@ export const ban = (target) =>
     ids: { account: target.id },
     title: "Ban this account?",
     subject: subjectOf(target),
-    warning: "Its sessions end, and it cannot log in.",
+    warning: "Its sessions end, and it cannot log in. A bot's credential stays revoked after the ban.",
     fields: [
       { name: "seconds", label: "Duration", options: [["", "Until the ban is lifted"], ...DURATIONS] },
       {

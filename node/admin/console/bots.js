@@ -1,10 +1,9 @@
 // The list of bots.
 
 /** @import { View } from "./types.d.ts" */
-import { accountRow } from "./accounts.js";
+import { accountList } from "./accounts.js";
 import { action, domainFields } from "./dialogs.js";
 import { card, hashOf } from "./dom.js";
-import { searchableList } from "./find.js";
 
 /** @type {View} */
 export async function botsView({ domain }) {
@@ -21,6 +20,6 @@ export async function botsView({ domain }) {
     next: ({ account }) => hashOf("bots", { id: account }),
     done: "The bot is created.",
   });
-  const list = await searchableList("bots", domain, (bot) => accountRow("bots", bot));
+  const list = await accountList("bots", domain);
   return [card("Bots", [create], ...list)];
 }

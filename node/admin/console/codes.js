@@ -5,11 +5,31 @@ import { call } from "./api.js";
 import { action, domainFields } from "./dialogs.js";
 import { actions, card, element, hashOf, isolated } from "./dom.js";
 import { integer, time } from "./format.js";
-import { search, table } from "./lists.js";
+import { domainCell, PAGE_SIZE, search, table } from "./lists.js";
 
-/** @type {(code: InvitationCode, domain?: string) => Record<string, Node | string>} */
-const codeRow = ({ id, note, uses, used, expiresUnixMillis }, domain) => ({
+/** @typedef {InvitationCode & { domain?: string }} Code */
+
+/** @param {string} [domain] */
+async function codesOf(domain) {
+  const { codes } = await call("GET /invitation-codes", { domain });
+  return codes.map((code) => ({ ...code, domain }));
+}
+
+/**
+ * Each tenant has its own list.
+ * @type {(first: Code[], domains: string[]) => import("./lists.js").Load<Code>}
+ */
+const withTenants = (first, domains) => async (cursor) => {
+  const start = Number(cursor ?? 0);
+  const end = start + PAGE_SIZE;
+  const lists = await Promise.all(domains.slice(start, end).map(codesOf));
+  return [[...(cursor ? [] : first), ...lists.flat()], end < domains.length ? String(end) : null];
+};
+
+/** @type {(code: Code) => Record<string, Node | string>} */
+const codeRow = ({ id, note, uses, used, expiresUnixMillis, domain }) => ({
   Note: element("div", "", isolated(note || "No note"), element("small", "", id)),
+  ...domainCell(domain),
   Used: `${integer(used)} of ${integer(uses)}`,
   Expires: time(expiresUnixMillis),
   Actions: actions(
@@ -25,7 +45,8 @@ const codeRow = ({ id, note, uses, used, expiresUnixMillis }, domain) => ({
 
 /** @type {View} */
 export async function codesView(parameters) {
-  const { codes, registration, domain } = await call("GET /invitation-codes", { domain: parameters.domain });
+  const response = await call("GET /invitation-codes", { domain: parameters.domain, domains: true });
+  const { codes, registration, domain, domains = [] } = response;
   const scope = domain === undefined ? "Without a domain" : `Valid only in ${domain || "the default domain"}`;
   const create = action("Create code", "POST /invitation-codes", {
     title: "New invitation code",
@@ -48,17 +69,14 @@ export async function codesView(parameters) {
     done: "The code is created.",
   });
   const unused = `Registration is "${registration}". Codes apply only where it is "invitation".`;
-  const list = await table(
-    "There are no valid codes.",
-    async () => [codes],
-    (code) => codeRow(code, domain),
-  );
+  const own = codes.map((code) => ({ ...code, domain }));
+  const list = await table("There are no valid codes.", withTenants(own, domains), codeRow);
   const fields = domainFields(domain);
   const filter = fields.length > 0 ? search("Show", fields, async (values) => hashOf("codes", values)) : "";
   return [
     card(
       "Invitation codes",
-      [element("small", "", scope), create],
+      [domain === undefined ? "" : element("small", "", scope), create],
       filter,
       registration === "invitation" ? "" : element("p", "muted", unused),
       list,

@@ -82,21 +82,38 @@ function openDialog(title, ...content) {
   return { dialog, form };
 }
 
+/**
+ * Shows a result until the user closes it.
+ * @type {(title: string, text: string, ...fields: HTMLElement[]) => Promise<unknown>}
+ */
+function inform(title, text, ...fields) {
+  const done = button("Done", () => dialog.close(), "primary");
+  const { dialog, form } = openDialog(title, element("p", "", text), ...fields, actions(done));
+  form.querySelector("input")?.select();
+  return new Promise((resolve) => dialog.addEventListener("close", resolve));
+}
+
 /** @type {(title: string, secrets: Values) => Promise<unknown>} */
 function reveal(title, secrets) {
   const fields = Object.entries(secrets).flatMap(([label, value]) =>
     value ? fieldView({ name: label, label, value, readOnly: true }) : [],
   );
-  const done = button("Done", () => dialog.close(), "primary");
-  const { dialog, form } = openDialog(
-    title,
-    element("p", "", "Copy this now. It cannot be shown again."),
-    ...fields,
-    actions(done),
-  );
-  form.querySelector("input")?.select();
-  return new Promise((resolve) => dialog.addEventListener("close", resolve));
+  return inform(title, "Copy this now. It cannot be shown again.", ...fields);
 }
+
+/**
+ * Returns what is pending if the response to a change names nodes that have not confirmed it.
+ * @param {unknown} result
+ */
+function pendingNote(result) {
+  const { missingNodes, untoldNodes } = /** @type {Record<string, string[] | undefined>} */ (result ?? {});
+  const nodes = missingNodes ?? untoldNodes ?? [];
+  if (nodes.length === 0) return "";
+  const effect = "Until then, sessions there may stay open, and logins follow the previous state.";
+  return `The change is stored, but ${nodes.join(", ")} did not respond. A node applies it within a minute once it works again. ${effect}`;
+}
+
+const reload = () => dispatchEvent(new HashChangeEvent("hashchange"));
 
 /** @param {string} text */
 function announce(text) {
@@ -123,6 +140,9 @@ function ask(label, route, change) {
   // A second Enter must not confirm.
   if (warning && !form.querySelector("[required]")) cancel.focus();
   dialog.addEventListener("cancel", (event) => confirm.disabled && event.preventDefault());
+  // A request that has failed may still have changed something, or have met another person's change.
+  let hasFailed = false;
+  dialog.addEventListener("close", () => hasFailed && reload());
   // The options are the results of the other fields.
   form.addEventListener("input", (event) => event.composedPath().includes(choice) || choice.replaceChildren());
   form.addEventListener("submit", async () => {
@@ -133,12 +153,16 @@ function ask(label, route, change) {
       const all = { ...change.ids, ...(await change.parameters?.(values)) };
       const result = await call(route, all, { body: await change.body?.(values) });
       await change.after?.(values, result);
+      hasFailed = false;
       dialog.close();
+      const pending = pendingNote(result);
       if (secrets) await reveal(done, secrets(result));
+      else if (pending) await inform("Not complete on every node", pending);
       else announce(done);
       if (next) history.pushState(null, "", next(result));
-      dispatchEvent(new HashChangeEvent("hashchange"));
+      reload();
     } catch (error) {
+      hasFailed ||= !(error instanceof ChoiceNeeded);
       if (error instanceof ChoiceNeeded) choice.replaceChildren(choiceView(error));
       else failure.replaceChildren(errorNote(describe(error)));
       confirm.disabled = cancel.disabled = false;

@@ -20,7 +20,7 @@ const collator = new Intl.Collator(undefined, { numeric: true });
 /** @param {Account | Room} item */
 const targetOf = (item) =>
   "room" in item
-    ? { id: item.room, name: item.topic || item.room }
+    ? { id: item.room, name: item.topic || item.declaredName || item.room }
     : { id: item.account, name: withHandle(item.displayName || item.account, item.handle) };
 
 /** @type {(one: Account | Room, other: Account | Room) => number} */
@@ -41,8 +41,10 @@ const matches =
   async (after) => {
     const items = [];
     for (let requests = 0; requests < REQUESTS_MAX && items.length < ROWS; requests++) {
-      const response = await call(`GET /${kind}`, { search: name, domain, after, limit: ROWS });
+      const names = kind === "rooms" || undefined;
+      const response = await call(`GET /${kind}`, { search: name, domain, after, limit: ROWS, names });
       const page = /** @type {Page<typeof kind, Items[typeof kind]>} */ (/** @type {unknown} */ (response));
+      for (const item of page[kind]) if ("room" in item) item.declaredName = page.roomNames?.[item.room];
       items.push(...page[kind]);
       after = page.next ?? undefined;
       if (!after) break;

@@ -105,7 +105,7 @@ export const namedAccount = (account) =>
 export const namedRoom = (room) =>
   named(
     room,
-    call("GET /rooms/{room}", { room }).then(({ topic }) => topic),
+    call("GET /rooms/{room}", { room, names: true }).then(({ topic, roomNames }) => topic || roomNames?.[room]),
   );
 
 /**

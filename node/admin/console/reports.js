@@ -2,13 +2,13 @@
 
 /** @import { Report, View } from "./types.d.ts" */
 import { call, describe, isNotFound } from "./api.js";
-import { accountStatus, ban, eraseRecent } from "./ban.js";
+import { accountStatus, ban, eraseRecent, unban } from "./ban.js";
 import { action, domainFields, domainLabel } from "./dialogs.js";
 import { actions, badge, card, element, errorNote, fact, hashOf, isolated } from "./dom.js";
 import { claimsView, fileView, quote, verifiedView } from "./evidence.js";
 import { time, words } from "./format.js";
 import { linkTo, namedAccount, namedRoom, paged, search, subjectOf } from "./lists.js";
-import { closeRoom } from "./room.js";
+import { closeRoom, reopenRoom } from "./room.js";
 
 /** @typedef {[Report, ...Report[]]} Group The reports about one subject, oldest first. */
 
@@ -222,7 +222,8 @@ async function subjectCard(group) {
   const buttons = actions(
     state.isDeleted ? "" : deleteMessage(first),
     account?.exists ? (account.bannedUntil ? eraseRecent : ban)(account) : "",
-    kind === "room" && room?.exists && !isClosed ? closeRoom(room.id, subjectOf(room)) : "",
+    account?.bannedUntil ? unban(account) : "",
+    kind === "room" && room?.exists ? (isClosed ? reopenRoom : closeRoom)(room.id, subjectOf(room)) : "",
     resolve(group, "Resolve", "actioned"),
     resolve(group, "Dismiss", "dismissed"),
   );

@@ -2,11 +2,11 @@
 
 /** @import { View } from "./types.d.ts" */
 import { action, domainFields } from "./dialogs.js";
-import { card, hashOf } from "./dom.js";
+import { card, element, hashOf, isolated } from "./dom.js";
 import { findAccount, searchableList } from "./find.js";
 import { integer, time } from "./format.js";
 import { domainCell, linkTo } from "./lists.js";
-import { roomStatus } from "./room.js";
+import { mayGrantAccess, NO_PRIVATE_MEMBERS, roomStatus } from "./room.js";
 
 /** @type {View} */
 export async function roomsView({ domain }) {
@@ -19,6 +19,7 @@ export async function roomsView({ domain }) {
       {
         name: "access",
         label: "Joining",
+        hint: mayGrantAccess() ? undefined : NO_PRIVATE_MEMBERS,
         options: [
           ["private", "Needs approval"],
           ["public", "Open to every account"],
@@ -35,7 +36,12 @@ export async function roomsView({ domain }) {
     done: "The room is created.",
   });
   const list = await searchableList("rooms", domain, (room) => ({
-    Name: linkTo("rooms", { id: room.room, name: room.topic }),
+    Name: element(
+      "div",
+      "",
+      linkTo("rooms", { id: room.room, name: room.topic || room.declaredName }),
+      room.topic && room.declaredName ? element("div", "muted", isolated(room.declaredName)) : "",
+    ),
     ...domainCell(room.domain),
     Members: integer(room.members),
     Created: time(room.createdUnixMillis),

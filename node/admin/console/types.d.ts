@@ -3,6 +3,7 @@
 export interface Cluster {
   clusterId: string;
   servedBy: string;
+  health: Health;
   nodes: ClusterNode[];
   partitions: Partition[];
   databases: Database[];
@@ -11,6 +12,15 @@ export interface Cluster {
   advice: Diagnosis[];
   rewind: Rewind | null;
   balance: Balance | null;
+}
+
+export interface Health {
+  verdict: string;
+  reason: string;
+  meaning: string;
+  code: string | null;
+  serving: number;
+  replicas: number;
 }
 
 export interface Balance {
@@ -168,6 +178,8 @@ export interface Room {
   room: string;
   domain?: string;
   topic?: string;
+  /** The console adds it from the list's `roomNames`. */
+  declaredName?: string;
   founder?: string;
   private: boolean;
   closed: boolean;
@@ -184,6 +196,11 @@ export interface RoomDetails extends Room {
   revision?: number;
   /** With `names=true`, the room's declared name by its ID. */
   roomNames?: Record<string, string>;
+}
+
+export interface Mute {
+  account: string;
+  untilUnixMillis: number;
 }
 
 export interface InvitationCode {
@@ -231,7 +248,10 @@ export interface ReportedFile {
   kept: boolean;
 }
 
-export type Page<Name extends string, Item> = Record<Name, Item[]> & { next?: string | null };
+export type Page<Name extends string, Item> = Record<Name, Item[]> & {
+  next?: string | null;
+  roomNames?: Record<string, string>;
+};
 
 /** Every route that the console calls, with its response. Only an account's export reads conversations. */
 export interface Routes {
@@ -259,6 +279,8 @@ export interface Routes {
   "PUT /accounts/{account}/block": unknown;
   "POST /accounts/{account}/message-erasure": { erased: number; next: string | null };
   "DELETE /accounts/{account}/block": unknown;
+  "GET /deletions": Page<"deletions", unknown>;
+  "GET /accounts/{account}/sessions": Page<"sessions", unknown>;
   "DELETE /accounts/{account}/sessions": unknown;
   "GET /accounts/{account}/identities": { identities: Identity[]; providers: string[]; withoutAuthTime?: string[] };
   "POST /accounts/{account}/identities": Identity;
@@ -279,14 +301,20 @@ export interface Routes {
   "PATCH /rooms/{room}": unknown;
   "DELETE /rooms/{room}": unknown;
   "PATCH /rooms/{room}/settings": unknown;
-  "GET /rooms/{room}/members": Page<"accounts", string>;
+  "GET /rooms/{room}/members": Page<"accounts", string> & { mutes?: Mute[] };
+  "GET /rooms/{room}/invitations": Page<"accounts", string>;
   "PUT /rooms/{room}/members/{account}": unknown;
   "DELETE /rooms/{room}/members/{account}": unknown;
   "PUT /rooms/{room}/muted/{account}": unknown;
   "GET /rooms/{room}/banned": Page<"accounts", string>;
   "PUT /rooms/{room}/banned/{account}": unknown;
+  "DELETE /rooms/{room}/banned/{account}": unknown;
   "DELETE /rooms/{room}/history/{number}": unknown;
-  "GET /invitation-codes": Page<"codes", InvitationCode> & { registration: string; domain?: string };
+  "GET /invitation-codes": Page<"codes", InvitationCode> & {
+    registration: string;
+    domain?: string;
+    domains?: string[];
+  };
   "POST /invitation-codes": { code: string };
   "DELETE /invitation-codes/{id}": unknown;
   "GET /reports": Page<"reports", Report>;

@@ -1,6 +1,6 @@
 // Renders the cluster overview.
 
-/** @import { Balance, Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Repartition, Rewind, SlowRequest } from "./types.d.ts" */
+/** @import { Balance, Cluster, ClusterNode, Database, DataCenterPeer, Diagnosis, Health, Repartition, Rewind, SlowRequest } from "./types.d.ts" */
 import { action } from "./dialogs.js";
 import { actions, badge, byId, element, fact, update } from "./dom.js";
 import { duration, integer, MISSING, percent, rate, size, words } from "./format.js";
@@ -21,13 +21,28 @@ function explain({ code, detail, remedy }) {
   return [element("code", "", code), ` ${detail}`, ...(remedy ? [element("small", "", `Fix: ${remedy}`)] : [])];
 }
 
+/** @param {Health} health */
+function healthCard({ verdict, reason, meaning, code }) {
+  const tone = verdict === "HEALTHY" ? "good" : ["PROGRESSING", "PAUSED"].includes(verdict) ? "busy" : "bad";
+  return [
+    element(
+      "p",
+      "headline",
+      badge(verdict, tone),
+      element("strong", "", reason),
+      code ? element("code", "", code) : "",
+    ),
+    element("p", "muted", meaning),
+  ];
+}
+
 /** @param {Cluster} cluster */
-function totals({ nodes, partitions }) {
+function totals({ health, nodes, partitions }) {
   const summaries = nodes.flatMap(({ summary }) => summary ?? []);
   const missing = nodes.length - summaries.length;
   const note = missing > 0 ? `Excludes ${missing} ${missing === 1 ? "node" : "nodes"}` : "";
   return [
-    fact("Nodes serving", `${nodes.filter(({ state }) => state === "serving").length} of ${nodes.length}`),
+    fact("Nodes serving", `${health.serving} of ${health.replicas}`),
     fact("Sessions", integer(sum(summaries.map(({ sessions }) => sessions))), note),
     fact("Messages/s", rate(sum(summaries.map(({ messagesPerSecond }) => messagesPerSecond))), note),
     fact("Partitions", integer(partitions.length)),
@@ -127,7 +142,7 @@ function progress(repartition) {
   const estimate = rowsEstimated > rowsCopied ? ` of about ${integer(rowsEstimated)}` : "";
   const limit = rowsPerSecondLimit === null ? "" : ` (limit ${integer(rowsPerSecondLimit)})`;
   const facts = [
-    fact("Progress", `${repartition.percent}%`),
+    fact("Copied", `${repartition.percent}%`),
     fact("Rows copied", integer(rowsCopied) + estimate),
     fact("Rows per second", integer(rowsPerSecond) + limit),
   ];
@@ -269,6 +284,7 @@ export function render(cluster) {
   updateCard("rewind", cluster.rewind ? [rewindCard(cluster.rewind)] : []);
   updateCard("balance", cluster.balance ? balanceCard(cluster, cluster.balance) : []);
   updateCard("centres", cluster.dataCenter?.peers.map(dataCenterItem) ?? []);
+  update("health", healthCard(cluster.health));
   update("totals", totals(cluster));
   update("repartition", repartitionCard(cluster.repartition));
   update("nodes", nodes.map(nodeRow));
