@@ -157,8 +157,13 @@ impl Services {
 
     fn log_out(&self, request: peer::EndSessionsRequest) {
         for session in presence::sessions(request.sessions) {
+            let input = if request.removed.contains(&session.0) {
+                SessionInput::DeviceRemoved
+            } else {
+                SessionInput::LogOut
+            };
             // The session may have ended.
-            let _ = self.sessions.post(session, SessionInput::LogOut);
+            let _ = self.sessions.post(session, input);
         }
     }
 }

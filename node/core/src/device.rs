@@ -17,6 +17,7 @@ use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
+use crate::feature::FeatureLevel;
 use crate::id::DeviceClass;
 use crate::placement;
 use credential::Credentials;
@@ -75,14 +76,30 @@ impl Identity {
     }
 }
 
+/// Whether a device has its class. Postcard encodes the first two like the `bool` that 0.8.0 has here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+enum State {
+    Live,
+    /// By its own logout, an eviction or the end of its sign-on. Its user may return to its data.
+    Removed,
+    /// By another device or an administrator. It may be lost, so it must erase its data.
+    RemovedByOther,
+}
+
 /// The latest device of one class. The order of the fields is their precedence in a merge.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Device {
     /// When it last logged in or was removed, in Unix milliseconds. It rises with every change.
     pub changed_ms: i64,
-    is_removed: bool,
+    state: State,
     /// The identity that it reported at login.
     pub identity: Identity,
+}
+
+impl Device {
+    fn is_removed(&self) -> bool {
+        self.state != State::Live
+    }
 }
 
 /// The inputs of a registration besides the device list.
@@ -123,6 +140,9 @@ pub struct DeviceList {
 }
 
 impl DeviceList {
+    /// The level from which [`Self::mark_removed_by_other`] may be used.
+    pub const REMOVED_BY_OTHER_LEVEL: FeatureLevel = FeatureLevel(8);
+
     /// Returns the devices, most recent login first.
     #[must_use]
     pub fn devices(&self) -> Vec<(DeviceClass, &Device)> {
@@ -154,7 +174,7 @@ impl DeviceList {
     /// Returns the classes whose last device has been removed.
     #[must_use]
     pub fn removed_classes(&self) -> Vec<DeviceClass> {
-        let removed = self.devices.iter().filter(|(_, device)| device.is_removed);
+        let removed = self.devices.iter().filter(|(_, device)| device.is_removed());
         removed.map(|(class, _)| *class).collect()
     }
 
@@ -164,10 +184,22 @@ impl DeviceList {
         self.class_of(id).is_none() && self.devices.values().any(|device| device.identity.id == id)
     }
 
+    /// Returns whether a device's latest removal was [marked](Self::mark_removed_by_other), and it has not
+    /// registered since.
+    #[must_use]
+    pub fn was_removed_by_other(&self, id: &str) -> bool {
+        let latest = self
+            .devices
+            .values()
+            .filter(|device| device.identity.id == id)
+            .max();
+        self.class_of(id).is_none() && latest.is_some_and(|device| device.state == State::RemovedByOther)
+    }
+
     /// Returns the recorded login of a class's device in Unix milliseconds, unless it has been removed.
     #[must_use]
     pub fn login_ms(&self, class: DeviceClass) -> Option<i64> {
-        let device = self.devices.get(&class).filter(|device| !device.is_removed);
+        let device = self.devices.get(&class).filter(|device| !device.is_removed());
         device.map(|device| device.changed_ms)
     }
 
@@ -220,7 +252,7 @@ impl DeviceList {
                 class
             }
         };
-        self.write(class, identity.clone(), false, now_ms);
+        self.write(class, identity.clone(), State::Live, now_ms);
         Some(Assignment {
             class,
             is_reused,
@@ -234,6 +266,16 @@ impl DeviceList {
         let classes: Vec<DeviceClass> = found.map(|(class, _)| class).collect();
         self.release(&classes, now_ms);
         classes
+    }
+
+    /// Records that another device or an administrator has requested the removal of a removed device. An
+    /// address's list must not have this, because its other host may be older.
+    pub fn mark_removed_by_other(&mut self, id: &str) {
+        for device in self.devices.values_mut() {
+            if device.is_removed() && device.identity.id == id {
+                device.state = State::RemovedByOther;
+            }
+        }
     }
 
     /// Combines the lists of two data centres. The order does not matter, except that the origins are this
@@ -257,7 +299,7 @@ impl DeviceList {
     pub fn released_since(&self, before: &Self) -> Vec<DeviceClass> {
         let is_kept = |class: &DeviceClass, was: &Device| {
             let device = self.devices.get(class);
-            device.is_some_and(|device| !device.is_removed && device.identity.id == was.identity.id)
+            device.is_some_and(|device| !device.is_removed() && device.identity.id == was.identity.id)
         };
         let released = before.live().filter(|(class, was)| !is_kept(class, was));
         released.map(|(class, _)| class).collect()
@@ -276,7 +318,7 @@ impl DeviceList {
     }
 
     fn live(&self) -> impl Iterator<Item = (DeviceClass, &Device)> {
-        let live = self.devices.iter().filter(|(_, device)| !device.is_removed);
+        let live = self.devices.iter().filter(|(_, device)| !device.is_removed());
         live.map(|(class, device)| (*class, device))
     }
 
@@ -286,7 +328,7 @@ impl DeviceList {
         let mut probed = CLASSES.cycle().skip(start).take(count).map(DeviceClass);
         probed.find(|class| {
             let is_free = match self.devices.get(class) {
-                Some(device) => device.is_removed,
+                Some(device) => device.is_removed(),
                 None => !constraints.used.contains(class),
             };
             is_free && !constraints.reserved.contains(class) && !constraints.online.contains(class)
@@ -313,7 +355,7 @@ impl DeviceList {
     fn release(&mut self, classes: &[DeviceClass], now_ms: i64) {
         for class in classes {
             if let Some(identity) = self.identity_of(*class).cloned() {
-                let changed_ms = self.write(*class, identity, true, now_ms);
+                let changed_ms = self.write(*class, identity, State::Removed, now_ms);
                 self.credentials.revoke(*class, changed_ms);
             }
         }
@@ -321,7 +363,7 @@ impl DeviceList {
     }
 
     /// Writes a class's register and returns the new `changed_ms`.
-    fn write(&mut self, class: DeviceClass, identity: Identity, is_removed: bool, now_ms: i64) -> i64 {
+    fn write(&mut self, class: DeviceClass, identity: Identity, state: State, now_ms: i64) -> i64 {
         let earliest = self
             .devices
             .get(&class)
@@ -329,7 +371,7 @@ impl DeviceList {
         let changed_ms = now_ms.max(earliest.unwrap_or_default());
         let device = Device {
             changed_ms,
-            is_removed,
+            state,
             identity,
         };
         self.devices.insert(class, device);

@@ -213,4 +213,13 @@ impl Runtime {
             self.peers.send(&entry.node, ToPeer::Engine(message, Vec::new()));
         }
     }
+
+    /// Like [`Self::log_out_session`], and instructs the client to erase its data.
+    pub fn log_out_removed_device(&self, entry: &SessionEntry) {
+        if entry.node == self.name {
+            let _ = self.sessions.post(entry.session, Input::DeviceRemoved);
+        } else {
+            self.peers.send(&entry.node, ToPeer::DeviceRemoved(entry.session));
+        }
+    }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::DeviceList;
+use super::{DeviceList, State};
 use crate::id::DeviceClass;
 
 /// The SHA-256 hash of a credential's token.
@@ -141,6 +141,8 @@ pub enum Lookup<'a> {
     Unknown,
     /// Its device was removed, or its account's access revoked.
     Revoked,
+    /// Like [`Self::Revoked`], and its device [must erase its data](DeviceList::was_removed_by_other).
+    RemovedByOther,
     /// The caller still has to check its purpose and expiry.
     Found(DeviceClass, &'a Credential),
 }
@@ -159,7 +161,7 @@ impl DeviceList {
         // sweep.
         for (class, identity) in found {
             let register = Register {
-                changed_ms: self.write(class, identity, false, credential.issued_ms),
+                changed_ms: self.write(class, identity, State::Live, credential.issued_ms),
                 is_revoked: false,
                 credential: Some(credential.clone()),
             };
@@ -177,7 +179,7 @@ impl DeviceList {
             .0
             .get(&class)
             .filter(|register| !register.is_revoked)?;
-        let device = self.devices.get(&class).filter(|device| !device.is_removed)?;
+        let device = self.devices.get(&class).filter(|device| !device.is_removed())?;
         (register.credential.as_ref()).filter(|credential| credential.device == device.identity.id)
     }
 
@@ -193,7 +195,7 @@ impl DeviceList {
     #[must_use]
     pub fn find_credential(&self, digest: &TokenDigest, current: &AccessVersion) -> Lookup<'_> {
         let has_digest = |register: &Register| register.credential.iter().any(|one| one.digest == *digest);
-        let Some((class, _)) = self
+        let Some((class, register)) = self
             .credentials
             .0
             .iter()
@@ -201,6 +203,10 @@ impl DeviceList {
         else {
             return Lookup::Unknown;
         };
+        let mut issued = register.credential.iter();
+        if issued.any(|credential| self.was_removed_by_other(&credential.device)) {
+            return Lookup::RemovedByOther;
+        }
         match self.credential_of(*class) {
             Some(credential) if !current.revokes(&credential.version) => Lookup::Found(*class, credential),
             _ => Lookup::Revoked,

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::credential::{Purpose, TokenDigest};
-use super::{DeviceList, REFRESH_MS};
+use super::{DeviceList, REFRESH_MS, State};
 use crate::id::DeviceClass;
 use crate::proof::Proof;
 
@@ -145,7 +145,7 @@ impl DeviceList {
         };
         // A standby credential is valid only for the recorded login that it names.
         if let Some(identity) = self.identity_of(class).cloned() {
-            self.write(class, identity, false, now_ms);
+            self.write(class, identity, State::Live, now_ms);
         }
         let ended = Origin {
             has_ended: true,
@@ -289,7 +289,7 @@ impl Removals {
             if released.contains(class) {
                 address.origins.applied.insert(*class, device.changed_ms);
             }
-            if device.is_removed && address.origins.applied.get(class) == Some(&device.changed_ms) {
+            if device.is_removed() && address.origins.applied.get(class) == Some(&device.changed_ms) {
                 let is_live = address.class_of(&device.identity.id).is_some();
                 if !is_live {
                     address.origins.by_device.remove(&device.identity.id);

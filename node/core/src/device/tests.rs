@@ -137,6 +137,41 @@ fn credential_survives_logins_and_ends_with_its_replacement_or_its_account_versi
 }
 
 #[test]
+fn only_a_marked_removal_makes_a_device_erase_its_data_and_only_until_its_next_login() {
+    let mut list = DeviceList::default();
+    register(&mut list, "phone", 0);
+    issue(&mut list, "phone", 1, 0);
+    list.mark_removed_by_other("phone");
+    assert!(accepts(&list, 1));
+    list.remove("phone", 10);
+    assert_eq!(list.find_credential(&[1; 32], &VERSION), Lookup::Revoked);
+    let unmarked = list.clone();
+    list.mark_removed_by_other("phone");
+    // Users are advised to change the password next.
+    let revoked = AccessVersion {
+        revocations: 2,
+        ..VERSION
+    };
+    for merged in [list.merge(&unmarked), unmarked.merge(&list)] {
+        assert_eq!(merged.find_credential(&[1; 32], &revoked), Lookup::RemovedByOther);
+    }
+    register(&mut list, "phone", 20);
+    assert!(!list.was_removed_by_other("phone"));
+    list.remove("phone", 30);
+    assert!(!list.was_removed_by_other("phone"));
+}
+
+#[test]
+fn unmarked_states_are_encoded_as_in_the_last_release() {
+    for (state, is_removed) in [(State::Live, false), (State::Removed, true)] {
+        assert_eq!(
+            postcard::to_extend(&state, Vec::<u8>::new()).unwrap(),
+            postcard::to_extend(&is_removed, Vec::<u8>::new()).unwrap()
+        );
+    }
+}
+
+#[test]
 fn removed_credential_is_revived_by_no_later_login() {
     let mut uninformed = DeviceList::default();
     register(&mut uninformed, "phone", 0);

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::DeviceList;
 use super::credential::TokenDigest;
 use super::sign_on::Key;
+use super::{DeviceList, State};
 use crate::id::DeviceClass;
 
 /// It names no device and no identity. It is stored with postcard, so its fields are fixed.
@@ -26,7 +26,7 @@ impl DeviceList {
         let released_at = |class: DeviceClass| {
             let device = self.devices.get(&class)?;
             // The removal must lose to the class's next device in a merge.
-            Some((class, device.changed_ms - i64::from(!device.is_removed)))
+            Some((class, device.changed_ms - i64::from(!device.is_removed())))
         };
         let is_raised = self.sign_ons.not_before_ms > before.sign_ons.not_before_ms;
         let has_ended = |digest: &TokenDigest| !self.credentials.holds(digest);
@@ -50,7 +50,7 @@ impl DeviceList {
             let device = self.devices.get_mut(class);
             if let Some(device) = device.filter(|device| device.changed_ms <= *removed_ms) {
                 device.changed_ms = *removed_ms;
-                device.is_removed = true;
+                device.state = device.state.max(State::Removed);
                 self.credentials.revoke(*class, *removed_ms);
             }
         }

@@ -23,6 +23,7 @@ use tim_node_runtime::session::{
 };
 use tim_node_runtime::spare::{self, Spares};
 use tim_node_service::{LocalStore, Principal};
+use tim_wire::extension::DEVICE_REMOVED;
 use tim_wire::extension::login::{BATCHED_READS, EXTENSIONS, GAPS};
 use tim_wire::{ClientFrame, Command, Encoding, TimAck};
 use tokio::sync::oneshot;
@@ -219,11 +220,8 @@ impl Live {
                 self.settled = None;
                 self.handle(batch, Event::ResumeDelivery);
             }
-            Input::LogOut => {
-                edge.runtime.metrics.sessions_ended.add(1, &[]);
-                out.push(frames::ack(&TimAck::success(Command::Logout), self.encoding));
-                out.close(CloseReason::LoggedOut);
-            }
+            Input::LogOut => self.log_out(edge, None, out),
+            Input::DeviceRemoved => self.log_out(edge, Some(DEVICE_REMOVED), out),
             Input::Stream { frame, form } => {
                 let is_decodable = frame.field_bytes(form) <= self.field_bytes_max;
                 let room = frame.room().as_str();
@@ -260,6 +258,16 @@ impl Live {
             | Input::MayMove(_)
             | Input::Move(_) => {}
         }
+    }
+
+    fn log_out(&self, edge: &Edge, reason: Option<&str>, out: &mut Outbox) {
+        edge.runtime.metrics.sessions_ended.add(1, &[]);
+        let ack = TimAck {
+            n: reason.map(str::to_owned),
+            ..TimAck::success(Command::Logout)
+        };
+        out.push(frames::ack(&ack, self.encoding));
+        out.close(CloseReason::LoggedOut);
     }
 
     fn pushed(

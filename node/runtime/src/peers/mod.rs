@@ -61,6 +61,8 @@ pub enum ToPeer {
     /// A message of the engine, with the trace contexts of the sampled messages in it.
     Engine(PeerMessage, Traces),
     Relay(Recipients, Outgoing),
+    /// Ends the session of a removed device.
+    DeviceRemoved(SessionId),
     RememberPasswords {
         tags: Vec<TagBytes>,
     },
@@ -75,7 +77,7 @@ impl ToPeer {
             Self::Engine(Opened(..) | OpenRefused(..) | Answer(..), _) => "acknowledgement",
             Self::Engine(Deliver(..), _) => "delivery",
             Self::Engine(PeerMessage::Lookup(..), _) => "lookup",
-            Self::Engine(..) => "presence",
+            Self::Engine(..) | Self::DeviceRemoved(_) => "presence",
             Self::Relay(_, outgoing) if outgoing.is_hint => "hint",
             Self::Relay(..) => "transient",
             Self::RememberPasswords { .. } => "password",
@@ -153,9 +155,9 @@ impl Peers {
                 }
             }
             ToPeer::Engine(Open(..) | Submit(..), _) => self.queues_for(to).lanes.try_send(message),
-            ToPeer::Engine(Deliver(_) | Evict(_) | PeerMessage::Lookup(..), _) | ToPeer::Relay { .. } => {
-                self.queues_for(to).deliveries.try_send(message)
-            }
+            ToPeer::Engine(Deliver(_) | Evict(_) | PeerMessage::Lookup(..), _)
+            | ToPeer::Relay { .. }
+            | ToPeer::DeviceRemoved(_) => self.queues_for(to).deliveries.try_send(message),
             ToPeer::Engine(PeerMessage::Replicate(_), _) => self.queues_for(to).replication.try_send(message),
             ToPeer::Engine(..) | ToPeer::RememberPasswords { .. } => {
                 self.queues_for(to).presence.try_send(message)

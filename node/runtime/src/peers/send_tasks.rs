@@ -43,6 +43,7 @@ pub(super) async fn carry_deliveries(
         let mut delivered = Vec::new();
         let mut relayed = Vec::new();
         let mut sessions = Vec::new();
+        let mut removed = Vec::new();
         for message in batch {
             match message {
                 ToPeer::Engine(PeerMessage::Deliver(pushes), traces) => delivered.push((pushes, traces)),
@@ -54,6 +55,11 @@ pub(super) async fn carry_deliveries(
                 }
                 ToPeer::Engine(PeerMessage::Evict(ended), _) => {
                     sessions.extend(ended.into_iter().map(|session| session.0));
+                }
+                ToPeer::DeviceRemoved(session) => {
+                    // A node of 0.8.0 reads only the first list.
+                    sessions.push(session.0);
+                    removed.push(session.0);
                 }
                 ToPeer::Engine(PeerMessage::Lookup(id, view, accounts), _) => match &mut transport {
                     Some(transport) => transport.look_up(id, view, &accounts).await,
@@ -71,7 +77,7 @@ pub(super) async fn carry_deliveries(
             }
             relay(&way, transport, relayed).await;
             if !sessions.is_empty() {
-                let ended = peer::EndSessionsRequest { sessions };
+                let ended = peer::EndSessionsRequest { sessions, removed };
                 transport.send(&way.to, Request::EndSessions(ended)).await;
             }
         } else {

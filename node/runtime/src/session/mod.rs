@@ -84,6 +84,8 @@ pub enum Input {
     /// End the session and instruct the client not to reconnect, because a newer login has replaced it or the
     /// account is blocked.
     LogOut,
+    /// Like [`Self::LogOut`], and instruct the client to erase its data.
+    DeviceRemoved,
     /// A message that an administrator sends as this session. The administrator is notified when it is
     /// accepted.
     SendAs {

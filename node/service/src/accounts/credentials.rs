@@ -5,10 +5,11 @@
 
 use super::addresses::refuse_address;
 use super::callback::Callback;
+use super::devices::Notice;
 use super::features::replicates;
 use super::grants::Grants;
 use super::input::CREDENTIAL_BYTES_MAX;
-use super::named_devices::LoginDevice;
+use super::named_devices::{LoginDevice, device_removed};
 use super::records::Records;
 use super::replication::Replication;
 use super::requester::{LoginLimits, Secret};
@@ -62,7 +63,18 @@ enum Checked {
     /// With the stamp that was read together with the credential, and when it was read.
     Valid(Holder, SecurityStamp, Instant),
     Refused,
+    /// Refused, and its device must erase its data.
+    Removed,
     Unknown,
+}
+
+impl Checked {
+    fn accepted(self) -> Result<(Holder, SecurityStamp, Instant), Error> {
+        match self {
+            Self::Valid(holder, stamp, read) => Ok((holder, stamp, read)),
+            Self::Refused | Self::Removed | Self::Unknown => Err(Error::WrongToken),
+        }
+    }
 }
 
 fn prefix(purpose: Purpose) -> &'static str {
@@ -198,7 +210,7 @@ impl Credentials {
         let issued = self.issue(holder, Purpose::Bot, seconds, None).await?;
         if is_bot {
             // The session of the replaced credential.
-            devices::log_out_classes(&self.runtime, account, &[class]).await;
+            devices::log_out_classes(&self.runtime, account, &[class], Notice::LoggedOut).await;
         }
         Ok(issued)
     }
@@ -288,13 +300,30 @@ impl Credentials {
         Ok(Issued { token, expires_ms })
     }
 
-    #[crate::boxed]
     pub(super) async fn verify(
         &self,
         purpose: Purpose,
         token: &str,
         requester: Requester,
     ) -> Result<(Holder, SecurityStamp, Instant), Error> {
+        self.check(purpose, token, requester).await?.accepted()
+    }
+
+    /// Like [`Self::verify`], but tells a removed device so.
+    pub(super) async fn verify_login(
+        &self,
+        purpose: Purpose,
+        token: &str,
+        requester: Requester,
+    ) -> Result<(Holder, SecurityStamp, Instant), Error> {
+        match self.check(purpose, token, requester).await? {
+            Checked::Removed => Err(device_removed()),
+            checked => checked.accepted(),
+        }
+    }
+
+    #[crate::boxed]
+    async fn check(&self, purpose: Purpose, token: &str, requester: Requester) -> Result<Checked, Error> {
         self.limits.check_login_limit(requester, Secret::Token)?;
         let mut checked = Checked::Refused;
         let mut refreshed = Ok(());
@@ -305,8 +334,8 @@ impl Credentials {
                 checked = self.check_credential(purpose, token, &claims).await?;
             }
         }
-        if let Checked::Valid(holder, stamp, read) = checked {
-            return Ok((holder, stamp, read));
+        if matches!(checked, Checked::Valid(..)) {
+            return Ok(checked);
         }
         // A sign-on that has ended is no guess, and a provider may end those of a whole office overnight.
         if purpose != Purpose::SignOn || matches!(checked, Checked::Unknown) {
@@ -321,7 +350,7 @@ impl Credentials {
                 detail.to_owned(),
             ));
         }
-        Err(Error::WrongToken)
+        Ok(checked)
     }
 
     async fn check_credential(
@@ -338,6 +367,7 @@ impl Credentials {
         let (class, credential) = match access.devices.find_credential(&digest, &access.version) {
             Lookup::Found(class, credential) => (class, credential),
             Lookup::Revoked => return Ok(Checked::Refused),
+            Lookup::RemovedByOther => return Ok(Checked::Removed),
             Lookup::Unknown => return Ok(Checked::Unknown),
         };
         if credential.purpose != purpose || self.credential_expiry_ms(credential).is_none() {

@@ -1,7 +1,7 @@
 //! Gives an account and its address one list of devices. The rules are in [`tim_core::device::origin`].
 
 use super::addresses::is_address;
-use super::devices;
+use super::devices::{self, Notice};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use tim_catalogue::Report;
@@ -127,10 +127,15 @@ pub async fn list(runtime: &Runtime, account: &AccountId) -> Result<Vec<ListedDe
 
 /// Logs out the sessions of removed devices, and queues the deletion of their cursors.
 #[crate::boxed]
-pub(super) async fn log_out_removed(runtime: &Runtime, account: &AccountId, classes: &[DeviceClass]) {
+pub(super) async fn log_out_removed(
+    runtime: &Runtime,
+    account: &AccountId,
+    classes: &[DeviceClass],
+    notice: Notice,
+) {
     if !classes.is_empty() {
         runtime.databases.removed_devices.push(account.clone(), |()| {});
-        devices::log_out_classes(runtime, account, classes).await;
+        devices::log_out_classes(runtime, account, classes, notice).await;
     }
 }
 
@@ -144,7 +149,7 @@ pub(super) async fn remove_derived(runtime: &Runtime, owner: &AccountId) -> Resu
     let removals = Removals::derived(&owner, &address);
     if !removals.is_empty() {
         let released = ownership.remove_from_address(runtime, &removals).await?;
-        log_out_removed(runtime, &ownership.address, &released).await;
+        log_out_removed(runtime, &ownership.address, &released, Notice::LoggedOut).await;
     }
     Ok(())
 }

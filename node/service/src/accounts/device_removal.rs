@@ -1,7 +1,9 @@
 //! Removes a named device, together with what would let it log in again.
 
 use super::Accounts;
+use super::addresses::is_address;
 use super::device_lists::{Ownership, log_out_removed};
+use super::devices::Notice;
 use super::stamps::record_withdrawal;
 use crate::error::Error;
 use std::collections::BTreeSet;
@@ -21,10 +23,12 @@ impl Accounts {
         caller: Option<DeviceClass>,
     ) -> Result<bool, Error> {
         let Some(ownership) = Ownership::find(&self.runtime, account).await? else {
-            let Some(released) = self.store_removal(account, id, caller).await? else {
+            let removal = self.store_removal(account, id, caller, Notice::DeviceRemoved);
+            let Some(released) = removal.await? else {
                 return Ok(false);
             };
-            log_out_removed(&self.runtime, account, &released).await;
+            let is_logout = caller.is_some_and(|class| released.contains(&class));
+            log_out_removed(&self.runtime, account, &released, notice_of(is_logout)).await;
             self.jwt_logins.revocation.settle(account).await;
             return Ok(true);
         };
@@ -35,8 +39,13 @@ impl Accounts {
             &address
         };
         let is_logout = caller.is_some() && own.class_of(id) == caller;
-        let removals = Removals::of_device(id, &owner, &address);
-        self.remove_from_both(&ownership, &removals, account, is_logout.then_some(&owner))
+        let mut removals = Removals::of_device(id, &owner, &address);
+        if !is_logout && owner.was_removed(id) {
+            // A device whose sign-on has ended still has its data.
+            removals.of_owner.insert(id.to_owned());
+        }
+        let own_devices = is_logout.then_some(&owner);
+        self.remove_from_both(&ownership, &removals, account, own_devices, notice_of(is_logout))
             .await?;
         self.jwt_logins.revocation.settle(&ownership.owner).await;
         let has_record = |list: &DeviceList| list.class_of(id).is_some() || list.was_removed(id);
@@ -48,7 +57,8 @@ impl Accounts {
     pub(super) async fn align_devices(&self, ownership: &Ownership) -> Result<(), Error> {
         let (owner, address) = ownership.lists(&self.runtime).await?;
         let removals = Removals::outstanding(&owner, &address);
-        self.remove_from_both(ownership, &removals, &ownership.owner, None)
+        // The address's list does not tell a logout from a lost device.
+        self.remove_from_both(ownership, &removals, &ownership.owner, None, Notice::LoggedOut)
             .await
     }
 
@@ -61,6 +71,7 @@ impl Accounts {
         removals: &Removals,
         requester: &AccountId,
         own_devices: Option<&DeviceList>,
+        notice: Notice,
     ) -> Result<(), Error> {
         if removals.is_empty() {
             return Ok(());
@@ -71,7 +82,7 @@ impl Accounts {
         let store = async {
             for id in &removals.of_owner {
                 let caller = own_devices.and_then(|list| list.class_of(id));
-                let released = self.store_removal(&ownership.owner, id, caller).await?;
+                let released = self.store_removal(&ownership.owner, id, caller, notice).await?;
                 of_owner.extend(released.unwrap_or_default());
             }
             of_address = ownership.remove_from_address(&self.runtime, removals).await?;
@@ -81,19 +92,25 @@ impl Accounts {
         let mut released = [(&ownership.owner, of_owner), (&ownership.address, of_address)];
         released.sort_by_key(|(account, _)| *account == requester);
         for (account, classes) in released {
-            log_out_removed(&self.runtime, account, &classes).await;
+            log_out_removed(&self.runtime, account, &classes, notice).await;
         }
         stored
     }
 
-    /// Returns the classes that the device had, or `None` if the account has no record of it.
+    /// Returns the classes that the device had, or `None` if the account has no record of it. Its next login
+    /// gets `notice`, unless it is the caller.
     #[crate::boxed]
     async fn store_removal(
         &self,
         account: &AccountId,
         id: &str,
         caller: Option<DeviceClass>,
+        notice: Notice,
     ) -> Result<Option<Vec<DeviceClass>>, Error> {
+        let level = self.runtime.databases.store().features().level();
+        let may_mark = notice == Notice::DeviceRemoved
+            && level >= DeviceList::REMOVED_BY_OTHER_LEVEL
+            && !is_address(&self.runtime, account);
         let has_jwts = self.jwt_logins.revocation.applies_to(account).await?;
         let now_ms = clock::wall_ms();
         let remove = |list: &mut DeviceList, _: &BTreeSet<DeviceClass>| {
@@ -104,9 +121,22 @@ impl Accounts {
                 record_withdrawal(&self.runtime, &mut list.sign_ons, now_ms);
             }
             let classes = list.remove(id, now_ms);
+            let own = caller.and_then(|class| list.identity_of(class));
+            if may_mark && own.is_none_or(|own| own.id != id) {
+                list.mark_removed_by_other(id);
+            }
             list.was_removed(id).then_some(classes)
         };
         let removed = Box::pin(self.runtime.databases.change_devices(account, &remove)).await?;
         removed.ok_or(Error::NoSuchAccount)
+    }
+}
+
+/// A device that logs out decides itself what it keeps.
+fn notice_of(is_logout: bool) -> Notice {
+    if is_logout {
+        Notice::LoggedOut
+    } else {
+        Notice::DeviceRemoved
     }
 }

@@ -90,11 +90,24 @@ pub(super) async fn admit(
     }
 }
 
+/// What the client of a session that ends is told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Notice {
+    LoggedOut,
+    /// Another device or an administrator has removed the device, which then erases its data.
+    DeviceRemoved,
+}
+
 /// Logs out an account's sessions of the given classes in this data centre.
 #[crate::boxed]
-pub(super) async fn log_out_classes(runtime: &Runtime, account: &AccountId, classes: &[DeviceClass]) {
+pub(super) async fn log_out_classes(
+    runtime: &Runtime,
+    account: &AccountId,
+    classes: &[DeviceClass],
+    notice: Notice,
+) {
     if !classes.is_empty() {
-        log_out_among(runtime, account, known(runtime, account).await, classes).await;
+        log_out_among(runtime, account, known(runtime, account).await, classes, notice).await;
     }
 }
 
@@ -105,11 +118,15 @@ pub(super) async fn log_out_among(
     account: &AccountId,
     sessions: Vec<SessionEntry>,
     classes: &[DeviceClass],
+    notice: Notice,
 ) {
     let mut ended = Vec::new();
     for entry in sessions {
         if classes.contains(&entry.class) {
-            runtime.log_out_session(&entry);
+            match notice {
+                Notice::LoggedOut => runtime.log_out_session(&entry),
+                Notice::DeviceRemoved => runtime.log_out_removed_device(&entry),
+            }
             let account = account.clone();
             ended.push(Registration { account, entry });
         }

@@ -4,6 +4,7 @@ use super::addresses::sessions_max;
 use super::authenticated::{Authenticated, credential_of};
 use super::credentials::{BOT_PREFIX, SIGN_ON_PREFIX};
 use super::derived_access::DerivedLogin;
+use super::devices::Notice;
 use super::grants::Grant;
 use super::named_devices::LoginDevice;
 use super::requester::Secret;
@@ -139,6 +140,7 @@ fn without_login_options(mut extend: BTreeMap<String, String>) -> Option<BTreeMa
         login::CREDENTIAL,
         login::DEVICE,
         login::EXTENSIONS,
+        login::RETURNING,
         login::STORE,
     ];
     extend.retain(|key, _| !options.contains(&key.as_str()));
@@ -200,6 +202,7 @@ async fn admit(
     ))
     .await;
     let (tenant, stamp_read, stamp, device) = access.and(loaded)?;
+    device.refuse_removed(auth)?;
     if let Some(token) = &token {
         token.check(&accounts.token_sessions, &device).await?;
     }
@@ -240,7 +243,7 @@ async fn admit(
     if device.is_explicit() {
         let sessions = devices::known(runtime, &account).await;
         if !has_left.load(Ordering::Relaxed) {
-            devices::log_out_among(runtime, &account, sessions, &[class]).await;
+            devices::log_out_among(runtime, &account, sessions, &[class], Notice::LoggedOut).await;
         }
     }
     Ok(LoggedIn {
@@ -284,7 +287,10 @@ async fn by_credential(
     } else {
         (Purpose::Login, Proof::Credential)
     };
-    let (holder, stamp, read) = accounts.credentials.verify(purpose, token, requester).await?;
+    let (holder, stamp, read) = accounts
+        .credentials
+        .verify_login(purpose, token, requester)
+        .await?;
     if named_device(auth) != Some(holder.device.as_str()) {
         accounts.limits.count_failed_login(requester, Secret::Token);
         return Err(Error::WrongToken);

@@ -1,11 +1,12 @@
 //! Maps a login to its device's class. The rules are in [`tim_core::device`].
 
-use super::devices;
+use super::devices::{self, Notice};
 use crate::error::Error;
 use crate::principal::local_store::LocalStore;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::Report;
+use tim_catalogue::protocol::DEVICE_REMOVED;
 use tim_catalogue::storage::{DISK_FULL, READ_ONLY};
 use tim_config::Cursors;
 use tim_core::device::{self, Constraints, DeviceList, Identity};
@@ -13,7 +14,8 @@ use tim_core::id::{AccountId, DeviceClass};
 use tim_core::proof::Proof;
 use tim_node_runtime::databases::token_record::named_device;
 use tim_node_runtime::{Runtime, clock};
-use tim_wire::TimAuth;
+use tim_wire::extension::login::RETURNING;
+use tim_wire::{ErrorCode, TimAuth};
 
 /// How long a login waits for the cursors of a reused class to be reset.
 const RESET_TIMEOUT: Duration = Duration::from_secs(3);
@@ -91,6 +93,16 @@ impl LoginDevice {
         matches!(self, Self::Named { identity, list, .. } if list.was_removed(&identity.id))
     }
 
+    /// Fails if the login returns with data that its device must erase. Registering it would hide that.
+    pub(super) fn refuse_removed(&self, auth: &TimAuth) -> Result<(), Error> {
+        let option = auth.extend.as_ref().and_then(|extend| extend.get(RETURNING));
+        let is_returning = option.is_some_and(|value| value == "1");
+        match self.explicit() {
+            Some((id, list)) if is_returning && list.was_removed_by_other(id) => Err(device_removed()),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns whether it was removed after a time in Unix milliseconds, even if it has registered again.
     pub(super) fn was_removed_since(&self, time_ms: i64) -> bool {
         matches!(self, Self::Named { identity, list, .. } if was_removed_since(list, &identity.id, time_ms))
@@ -155,7 +167,7 @@ impl LoginDevice {
             return Ok(class);
         }
         let assigned = assigned?.ok_or(Error::WrongPassword)??;
-        devices::log_out_classes(runtime, account, &assigned.evicted).await;
+        devices::log_out_classes(runtime, account, &assigned.evicted, Notice::LoggedOut).await;
         if !assigned.evicted.is_empty() {
             runtime.databases.removed_devices.push(account.clone(), |()| {});
         }
@@ -183,6 +195,15 @@ pub(super) fn was_removed_since(list: &DeviceList, id: &str, time_ms: i64) -> bo
 /// Returns whether a database takes no writes, which must not stop the login of a known device.
 pub(super) fn is_unwritable(report: &Report) -> bool {
     *report.cause() == READ_ONLY || *report.cause() == DISK_FULL
+}
+
+/// The refusal of a login that has proved its account.
+pub(super) fn device_removed() -> Error {
+    let detail = format!(
+        "this device was removed from the account; {}",
+        DEVICE_REMOVED.remedy
+    );
+    Error::refused(ErrorCode::Token, &DEVICE_REMOVED, detail)
 }
 
 fn invalid_id(field: &str) -> Error {

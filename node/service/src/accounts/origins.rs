@@ -92,7 +92,7 @@ impl Origins {
                 let digest = login.credential.ok_or(Error::WrongToken)?;
                 let expires_ms = match access.devices.find_credential(&digest, &access.version) {
                     Lookup::Found(_, credential) => self.credentials.credential_expiry_ms(credential),
-                    Lookup::Revoked | Lookup::Unknown => None,
+                    Lookup::Revoked | Lookup::RemovedByOther | Lookup::Unknown => None,
                 };
                 Ok(Confirmed {
                     signed_on: None,

@@ -3,6 +3,7 @@
 mod conversations;
 
 use crate::accounts::device_lists::{log_out_removed, remove_derived};
+use crate::accounts::devices::Notice;
 use crate::accounts::profiles::Profiles;
 use crate::command::Body;
 use crate::draft::Draft;
@@ -75,7 +76,7 @@ async fn remove_devices(runtime: &Runtime, id: &AccountId) -> Result<(), Report>
         classes
     };
     let released = runtime.databases.change_devices(id, &remove_all).await?;
-    log_out_removed(runtime, id, &released.unwrap_or_default()).await;
+    log_out_removed(runtime, id, &released.unwrap_or_default(), Notice::LoggedOut).await;
     remove_derived(runtime, id).await
 }
 

@@ -693,6 +693,16 @@ causes! {
         severity: Stays,
     }
 
+    DEVICE_REMOVED = "TIM-P260" {
+        name: "device_removed",
+        reason: "DeviceRemoved",
+        what: "This device was removed from its account.",
+        why: "Another device or an administrator has removed it, perhaps because it is lost.",
+        meaning: "The app layers, the chat page and tim chat erase the account's messages and keys on this device.",
+        remedy: "erase the account's data on this device, and log in as a new device",
+        severity: Stays,
+    }
+
     FILE_HOST_DOWN = "TIM-P273" {
         name: "file_host_down",
         reason: "FileHostDown",

@@ -2956,6 +2956,9 @@ pub struct BigData {
 pub struct EndSessionsRequest {
     #[prost(uint64, repeated, tag = "1")]
     pub sessions: ::prost::alloc::vec::Vec<u64>,
+    /// Those of them whose devices were removed, and must erase their data.
+    #[prost(uint64, repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AskSessionsRequest {

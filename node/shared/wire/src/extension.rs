@@ -41,6 +41,9 @@ pub fn response_frame(response: &TimResponse, encoding: Encoding) -> Bytes {
     frame.freeze()
 }
 
+/// `TimAck.n` of a forced logout, if another device or an administrator has removed the session's device.
+pub const DEVICE_REMOVED: &str = "deviceRemoved";
+
 pub mod login {
     //! Keys of `TimAuth.extend`.
 
@@ -59,6 +62,9 @@ pub mod login {
     pub const GAPS: &str = "tim.gaps";
     /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
     pub const CREDENTIAL: &str = "tim.credential";
+    /// With the value `1`, the [`DEVICE`] has data from an earlier login. The login then fails with
+    /// `TIM-P260` if another device or an administrator has removed it since.
+    pub const RETURNING: &str = "tim.returning";
     /// In a token request: empty to get a challenge, or the proof that an address's recovery key has signed
     /// it. The response to a proof is a [`CREDENTIAL`] for the [`DEVICE`].
     pub const KEY_LOGIN: &str = "tim.keyLogin";

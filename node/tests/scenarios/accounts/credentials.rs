@@ -9,7 +9,7 @@ use crate::support::messenger::{messenger_auth, request};
 use crate::support::raw::{self, DOMAIN, Raw};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::extension::{TimRequest, login, op};
+use tim_wire::extension::{DEVICE_REMOVED, TimRequest, login, op};
 use tim_wire::{Command, Encoding, TimAuth, Token};
 
 const SESSIONS: &str = "[sessions]\nper_account_max = 10\nper_device_class_max = 10\n";
@@ -121,6 +121,47 @@ async fn credential_logs_its_device_in_until_it_is_revoked_or_expires() {
     let (_, token) = phone(cluster).await;
     it.api("DELETE", &format!("/accounts/{alice}"), Value::Null).await;
     assert_eq!(refusal(cluster, &token).await, Some(4115));
+}
+
+/// Returns whether a login is refused because its device was removed.
+async fn is_told_of_removal(cluster: &TestCluster, auth: &TimAuth) -> bool {
+    let (_, ack) = Raw::attempt(cluster.port(0), auth).await;
+    let info = ack.error.and_then(|error| error.info);
+    info.is_some_and(|info| info.starts_with("TIM-P260"))
+}
+
+#[tim_macros::scenario]
+async fn only_a_device_that_another_has_removed_is_told_so() {
+    let it = Administered::start_steady(2, SESSIONS).await;
+    let cluster = &it.cluster;
+    let alice = it.register("alice").await;
+    let mut returning = messenger_auth("alice", Some("phone"));
+    let options = returning.extend.as_mut().unwrap();
+    options.insert(login::RETURNING.to_owned(), "1".to_owned());
+
+    let (mut session, token) = phone(cluster).await;
+    let logout = TimRequest {
+        device: Some("phone".to_owned()),
+        ..request(op::REMOVE_DEVICE)
+    };
+    session.send_request(logout).await;
+    assert_eq!(session.ack(Command::Logout).await.n, None);
+    assert!(!is_told_of_removal(cluster, &with_credential(&token, "phone")).await);
+    drop(cluster.try_login(0, &returning).await.unwrap());
+
+    // One removal is requested on the session's node, and one on the other.
+    let path = format!("/accounts/{alice}/devices/phone");
+    for node in 0..2 {
+        let (mut session, token) = phone(cluster).await;
+        let (status, _) = it.call(node, &it.admin, ("DELETE", &path), Value::Null).await;
+        assert_eq!(status, 204);
+        let told = session.ack(Command::Logout).await;
+        assert_eq!((told.ok, told.n.as_deref()), (true, Some(DEVICE_REMOVED)));
+        assert!(is_told_of_removal(cluster, &with_credential(&token, "phone")).await);
+        assert!(is_told_of_removal(cluster, &returning).await);
+    }
+    returning.pwd = Some("wrong".to_owned());
+    assert!(!is_told_of_removal(cluster, &returning).await);
 }
 
 async fn administrators_revoke(it: &Administered, alice: &str) {

@@ -11,9 +11,9 @@ use crate::support::receiver::Receiver;
 use crate::support::{TestCluster, eventually, sqlite};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tim_wire::extension::{TimRequest, event, message, op};
+use tim_wire::extension::{DEVICE_REMOVED, TimRequest, event, message, op};
 use tim_wire::structs::{business, operation};
-use tim_wire::{Command, Encoding, TimAuth, TimMessage, TimReq, Token};
+use tim_wire::{Command, Encoding, TimAck, TimAuth, TimMessage, TimReq, Token};
 
 /// Returns the session and its offline messages' texts, or the error code.
 async fn log_in(cluster: &TestCluster, node: usize, auth: &TimAuth) -> Result<(Raw, Vec<String>), i32> {
@@ -70,7 +70,7 @@ async fn each_device_receives_every_message_until_it_is_removed() {
 
     // The account is at its limit, within the login interval.
     let (mut reloaded, _) = device(cluster, 1, "alice", "phone").await;
-    assert!(phone.ack(Command::Logout).await.ok);
+    assert_eq!(phone.ack(Command::Logout).await, TimAck::success(Command::Logout));
     laptop.ping().await;
     let path = format!("/accounts/{alice}/sessions");
     let (_, online) = it.get(0, &path).await;
@@ -169,7 +169,8 @@ async fn devices_and_events_cross_data_centers() {
     alice.send_struct(Command::Business, &room).await;
     laptop.event_where(|event| event.room.is_some()).await;
     alice.call(removal("laptop")).await;
-    assert!(laptop.ack(Command::Logout).await.ok);
+    let told = laptop.ack(Command::Logout).await;
+    assert_eq!(told.n.as_deref(), Some(DEVICE_REMOVED));
 }
 
 async fn cluster_with_webhook() -> (Receiver, TestCluster) {

@@ -9,6 +9,7 @@ mod voting;
 pub(super) use lookups::LOOKUPS_MAX;
 pub(super) use proposals::is_proposer;
 
+use super::devices::Notice;
 use super::endings::Endings;
 use super::features::replicates;
 use super::profiles::Profiles;
@@ -20,7 +21,7 @@ use tim_catalogue::{Report, node as causes};
 use tim_core::border::account::{
     AccountRecord, AccountState, COLLISION_BLOCKED_UNTIL_MS, DUPLICATE_BLOCKED_UNTIL_MS, LiveAccount, profile,
 };
-use tim_core::id::{AccountId, DataCenterNumber};
+use tim_core::id::{AccountId, DataCenterNumber, DeviceClass};
 use tim_node_runtime::Runtime;
 use tim_store::Merged;
 use tokio::sync::Semaphore;
@@ -115,11 +116,18 @@ async fn end_sessions(replication: &Replication, id: &AccountId, before: &LiveAc
             replication.endings.log_out(id, None).await;
         }
     };
-    let released = after.devices.released_since(&before.devices);
+    let mut released = after.devices.released_since(&before.devices);
+    let is_by_other = |class: &mut DeviceClass| {
+        let identity = before.devices.identity_of(*class);
+        identity.is_some_and(|identity| after.devices.was_removed_by_other(&identity.id))
+    };
+    let removed: Vec<DeviceClass> = released.extract_if(.., is_by_other).collect();
+    // First, because a client hears only the first reason, and a new password often follows a removal.
+    devices::log_out_classes(&replication.runtime, id, &removed, Notice::DeviceRemoved).await;
     tokio::join!(
         block,
         revoke,
-        devices::log_out_classes(&replication.runtime, id, &released)
+        devices::log_out_classes(&replication.runtime, id, &released, Notice::LoggedOut)
     );
 }
 

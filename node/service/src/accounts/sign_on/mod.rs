@@ -26,6 +26,7 @@ mod watch;
 use super::callback::Callback;
 use super::credentials::Credentials;
 use super::device_lists::{log_out_removed, remove_derived};
+use super::devices::Notice;
 use super::endings::Endings;
 use super::grants::Grants;
 use super::profiles::Profiles;
@@ -132,7 +133,7 @@ async fn remove_signed_on(
     if removed.is_empty() {
         return Ok(false);
     }
-    log_out_removed(runtime, account, &removed).await;
+    log_out_removed(runtime, account, &removed, Notice::LoggedOut).await;
     // The checks of the address's sessions and of its standby make up for a failure.
     if let Err(report) = remove_derived(runtime, account).await {
         tracing::debug!(%report, "cannot remove the devices of an account's address");
