@@ -3,6 +3,7 @@
 //! The client does not reconnect by itself. It would resend its messages before the store has seen a rewind,
 //! and an edit could then change another message. Every connection starts from the store instead.
 
+mod blocks;
 mod deliveries;
 mod history;
 mod jwt;
@@ -25,7 +26,7 @@ use tim_client::encryption::Encryption;
 use tim_client::messenger::MessengerOptions;
 use tim_client::wire::Encoding;
 use tim_client::{Client, Credentials, Events, RequestError, Server};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -68,6 +69,8 @@ pub(crate) struct Link {
     is_caught_up: watch::Sender<bool>,
     /// Signals each batch of events.
     received: watch::Sender<()>,
+    /// Signals that the blocked accounts may have changed.
+    blocks_changed: Notify,
     /// Whether friends see the account as online.
     is_foreground: bool,
 }
@@ -152,6 +155,7 @@ impl Core {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&link).receive(events));
         tasks.spawn(Arc::clone(&link).keep_list_synced());
+        tasks.spawn(Arc::clone(&link).follow_blocks());
         tasks.spawn(Arc::clone(&link).follow_shown_room());
         tasks.spawn(Arc::clone(&link).work());
         tasks.spawn(Arc::clone(&link).renew());
@@ -181,6 +185,10 @@ impl Core {
             self.secret.lock().take();
         }
         self.disconnect().await;
+        // Not `error`, because any task can be the first to notice the end of the connection.
+        if link.client().was_removed() {
+            return self.erase_removed().await.err().unwrap_or(Error::LoginRequired);
+        }
         error
     }
 
@@ -229,6 +237,7 @@ impl Link {
             is_listed: watch::Sender::default(),
             is_caught_up: watch::Sender::default(),
             received: watch::Sender::default(),
+            blocks_changed: Notify::new(),
             is_foreground,
         }
     }

@@ -121,6 +121,17 @@ impl Error {
             .ok()
     }
 
+    pub(crate) fn is_device_removed(&self) -> bool {
+        let Self::Rejected { code, reason } = self else {
+            return false;
+        };
+        let rejection = Rejection {
+            number: *code,
+            info: reason.clone(),
+        };
+        rejection.is_device_removed()
+    }
+
     pub(crate) fn is_rejection(&self, codes: &[ErrorCode]) -> bool {
         matches!(self, Self::Rejected { code, .. } if codes.iter().any(|known| known.number() == *code))
     }

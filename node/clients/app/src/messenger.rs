@@ -301,7 +301,11 @@ impl Messenger {
     async fn log_in(&self, secret: Credentials) -> Result<()> {
         let mut task = self.task.lock().await;
         stop(&self.core, &mut task).await;
-        let session = self.core.connect(secret.clone(), None, 0).await;
+        let mut session = self.core.connect(secret.clone(), None, 0).await;
+        if session.as_ref().is_err_and(Error::is_device_removed) {
+            // The store is empty now, and the user has asked for this login.
+            session = self.core.connect(secret.clone(), None, 0).await;
+        }
         // These logins have no stored credential to start from.
         let is_per_run = matches!(secret, Credentials::Token { .. }) || self.core.options.address.is_some();
         if let (Err(error @ Error::Unavailable { .. }), true) = (&session, is_per_run) {

@@ -321,6 +321,29 @@ impl State {
         self.refresh().inspect_err(|_| self.store.unlock())
     }
 
+    /// Deletes all that the device has of its account. The handles stay open, and the next login is a new
+    /// device's.
+    pub(crate) fn erase(&mut self) -> Result<()> {
+        self.lock()?;
+        self.store.clear()?;
+        // A reader of the stored events continues after the last position that it has seen.
+        self.account = Account {
+            last_event: self.account.last_event,
+            ..Account::default()
+        };
+        // The connection that has ended must not save its keys again.
+        self.logins += 1;
+        self.sync_token = Arc::default();
+        self.local.change_all(|local| *local = Local::default());
+        for live in self.live.values_mut() {
+            live.typing.clear();
+            live.receipts.clear();
+            live.update_pins(&Input::Reset);
+        }
+        self.distrust_all();
+        Ok(())
+    }
+
     pub(crate) fn sync_token(&self) -> Option<String> {
         self.sync_token.text()
     }

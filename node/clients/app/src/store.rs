@@ -250,6 +250,17 @@ impl Store {
         Ok(())
     }
 
+    /// Deletes every row and file. It needs the lock, and no open transaction.
+    pub(crate) fn clear(&self) -> Result<()> {
+        let transaction = self.database.unchecked_transaction()?;
+        transaction.execute_batch("DELETE FROM own; DELETE FROM cache")?;
+        transaction.commit()?;
+        // The rows had the only keys of these files.
+        let _ = fs::remove_dir_all(self.files_directory());
+        let _ = fs::remove_file(self.path.with_added_extension("damaged"));
+        Ok(())
+    }
+
     pub(crate) fn get<T: DeserializeOwned>(&self, kind: Kind, scope: Scope) -> Result<Option<T>> {
         Ok(self.select(kind, "AND scope = ?", params![scope.0])?.pop())
     }

@@ -172,6 +172,13 @@ impl Client {
         self.connected.load(Ordering::Relaxed) != DISCONNECTED
     }
 
+    /// Returns whether the client has closed because another device or an administrator has removed this
+    /// device. Erase the account's data on it.
+    #[must_use]
+    pub fn was_removed(&self) -> bool {
+        self.login.was_removed()
+    }
+
     /// Sends a message and waits for its echo, across reconnects.
     ///
     /// # Errors

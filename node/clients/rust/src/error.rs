@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use tim_catalogue::protocol::DEVICE_REMOVED;
 use tim_wire::{Command, ErrorCode, TimAck, TimError};
 
 use crate::Address;
@@ -67,6 +68,13 @@ impl Rejection {
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         crate::backoff::named_wait(&self.info)
+    }
+
+    /// Returns whether a login was refused because another device or an administrator has removed this device
+    /// (`TIM-P260`). Erase the account's data on it.
+    #[must_use]
+    pub fn is_device_removed(&self) -> bool {
+        self.info.starts_with(DEVICE_REMOVED.code)
     }
 
     /// Returns whether to retry.
@@ -226,7 +234,8 @@ pub enum CloseReason {
     /// The application closed it.
     #[error("closed by the application")]
     ByApplication,
-    /// An administrator logged the account out. The client should not reconnect automatically.
+    /// The server ended the login, for example because the [device was removed](crate::Client::was_removed).
+    /// The client should not reconnect automatically.
     #[error("logged out by the server")]
     ForcedLogout,
     /// The connection was lost, and reconnecting is disabled, impossible or has failed.

@@ -1,6 +1,7 @@
 //! How a client logs in at each of its server addresses: with its credentials, or as an address, which
 //! can fail over to a partner.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ pub(crate) const PARTNER: usize = usize::MAX - 1;
 pub(crate) struct Login {
     keys: LoginKeys,
     hosts: Option<Arc<Hosts>>,
+    /// Set once the server has reported the device's removal. The clones share it.
+    is_removed: Arc<AtomicBool>,
 }
 
 /// Omits the keys and hosts, which hold secrets.
@@ -56,8 +59,11 @@ impl Hosts {
 }
 
 impl Login {
-    pub(crate) const fn new(keys: LoginKeys) -> Self {
-        Self { keys, hosts: None }
+    pub(crate) fn new(keys: LoginKeys) -> Self {
+        Self {
+            keys,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn for_address(keys: LoginKeys, login: AddressLogin, first: Server) -> Self {
@@ -69,9 +75,27 @@ impl Login {
             partner_tls: login.partner_tls,
         };
         Self {
-            keys,
             hosts: Some(Arc::new(hosts)),
+            ..Self::new(keys)
         }
+    }
+
+    /// Returns the settings for reconnecting, which must not undo a removal that the client has missed.
+    pub(crate) fn returning(mut self) -> Self {
+        if let Some(keys) = &mut self.keys
+            && keys.contains_key(login::DEVICE)
+        {
+            keys.insert(login::RETURNING.to_owned(), "1".to_owned());
+        }
+        self
+    }
+
+    pub(crate) fn note_removal(&self) {
+        self.is_removed.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn was_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Acquire)
     }
 
     /// Returns the partner of a named device of an address.

@@ -203,7 +203,7 @@ async fn devices(
     phone
         .event(|event| (event == Event::Closed(CloseReason::ForcedLogout)).then_some(()))
         .await;
-    assert!(phone.events.next().await.is_none());
+    assert!(phone.events.next().await.is_none() && phone.encryption.client().was_removed());
     drop(phone);
     let mid = alice.send(&to_bob, "after the removal").await;
     bob.expect("after the removal").await;

@@ -162,7 +162,18 @@ impl Driver {
     }
 
     pub(super) async fn receive(&self, inbox: &mut broadcast::Receiver<Received>) {
+        let mut blocked = self.core.shared.blocked.subscribe();
         loop {
+            // The server stops only a blocked account's signals, and not its media.
+            let peer = self
+                .progress
+                .lock()
+                .machine
+                .active()
+                .map(|call| call.peer.clone());
+            if peer.is_some_and(|peer| blocked.borrow().contains(&peer)) {
+                self.apply(Input::HangUp);
+            }
             let deadline = self
                 .progress
                 .lock()
@@ -172,6 +183,7 @@ impl Driver {
             let left = deadline.map_or(0, |deadline| (deadline - self.now_ms()).max(0));
             tokio::select! {
                 () = self.deadline_changed.notified() => {}
+                Ok(()) = blocked.changed() => {}
                 () = sleep(Duration::from_millis(left.unsigned_abs())), if deadline.is_some() => self.apply(Input::Tick),
                 received = inbox.recv() => match received {
                     Ok(received) => self.take(received).await,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tim_client::messenger::{GrowingMessages, MessageKey, Update};
+use tim_client::messenger::{Chat, GrowingMessages, MessageKey, Update};
 use tim_client::wire::frame::client_frame;
 use tim_client::wire::structs::{business, message_kind, operation};
 use tim_client::wire::{Command, TimAuth, TimMessage, WireStruct as _};
@@ -12,7 +12,7 @@ use tim_client::{Client, CloseReason, Event, Events, Rejection, SendError};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::{ENCODING, Link};
+use super::{ENCODING, Link, blocks};
 use crate::state::State;
 use crate::timeline_state::{END, Input, Message, Messages as _};
 use crate::{ConversationId, Error, Item, ItemState, Result, convert};
@@ -31,7 +31,7 @@ pub(super) struct Exchange {
     done: oneshot::Sender<Vec<Event>>,
 }
 
-enum Change {
+pub(super) enum Change {
     Message(Box<TimMessage>),
     Update(Update),
     /// A streamed message's text, or its end.
@@ -90,6 +90,7 @@ impl Link {
                     _ => {}
                 }
             }
+            blocks::apply(&self.shared.blocked.borrow(), &mut changes);
             for change in &changes {
                 self.pass_on(change).await;
             }
@@ -112,7 +113,12 @@ impl Link {
     async fn pass_on(&self, change: &Change) {
         let changed = match change {
             Change::Message(message) => return self.pass_to_calls(message).await,
-            Change::Update(Update::Changed { chat }) => chat.clone().map(ConversationId::from),
+            Change::Update(Update::Changed { chat }) => {
+                if !matches!(chat, Some(Chat::Room(_))) {
+                    self.blocks_changed.notify_one();
+                }
+                chat.clone().map(ConversationId::from)
+            }
             Change::Update(Update::Profile { account }) => Some(ConversationId::Direct {
                 account: account.clone(),
             }),
@@ -127,6 +133,19 @@ impl Link {
         F: Future<Output = Result<(), SendError>> + Send + 'static,
     {
         self.send_exchange(send).await?.await
+    }
+
+    /// Sends a request whose response is a list of accounts or rooms.
+    pub(crate) async fn ids<F>(self: &Arc<Self>, send: impl FnOnce(Client) -> F) -> Result<Vec<String>>
+    where
+        F: Future<Output = Result<(), SendError>> + Send + 'static,
+    {
+        let responses = self.exchange(send).await?.into_iter();
+        let lists = responses.filter_map(|event| match event {
+            Event::Nodes(nodes) => nodes.nodelist,
+            _ => None,
+        });
+        Ok(lists.flatten().collect())
     }
 
     /// The first half of [`Self::exchange`]. The acknowledgement of a repeated login marks the end of the

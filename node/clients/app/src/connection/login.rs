@@ -1,5 +1,6 @@
 //! Logs in with the stored credential, this run's secret, or a token from the app.
 
+use std::collections::HashSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -66,9 +67,31 @@ impl Core {
         self.connect(token, None, attempt).await
     }
 
-    /// Logs in, and brings the store to the server's rewind epoch.
-    #[tim_macros::boxed]
+    /// Logs in, and brings the store to the server's rewind epoch. If the device was removed, it erases the
+    /// store and fails.
     pub(crate) async fn connect(
+        &self,
+        secret: Credentials,
+        credential: Option<String>,
+        attempt: usize,
+    ) -> Result<Session> {
+        let session = self.open_session(secret, credential, attempt).await;
+        if session.as_ref().is_err_and(Error::is_device_removed) {
+            self.erase_removed().await?;
+        }
+        session
+    }
+
+    /// Erases what a removed device has, including the password of this run.
+    pub(super) async fn erase_removed(&self) -> Result<()> {
+        tracing::warn!("this device was removed from its account, so its store is erased");
+        self.secret.lock().take();
+        self.shared.blocked.send_replace(HashSet::new());
+        self.shared.with(State::erase).await
+    }
+
+    #[tim_macros::boxed]
+    async fn open_session(
         &self,
         secret: Credentials,
         credential: Option<String>,
@@ -96,9 +119,12 @@ impl Core {
         options.confirm = Confirm::ByApplication;
         // The client's filter would confirm a duplicate whose first copy is not stored yet.
         options.limits.remembered_max = 0;
-        let messenger = credential
+        let mut messenger = credential
             .into_iter()
             .fold(self.login_options.clone(), MessengerOptions::credential);
+        if self.shared.with(|state| Ok(!state.account.id.is_empty())).await? {
+            messenger = messenger.returning();
+        }
         let (encryption, events) = Encryption::connect(options, messenger, self.device().await?).await?;
         let client = encryption.client();
         let account = client.node().to_owned();

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use tim_client::wire::{ErrorCode, TimUserBean};
-use tim_client::{Client, Event, SendError};
+use tim_client::{Client, SendError};
 
 use super::Messenger;
 use crate::connection::presence::STATUS_BYTES_MAX;
@@ -108,8 +108,7 @@ impl Messenger {
 
     /// Returns the IDs of the blocked accounts.
     pub async fn blocked(&self) -> Result<Vec<String>> {
-        self.ids(|client| async move { client.request_blocked().await })
-            .await
+        self.core.link()?.blocked().await
     }
 
     /// Sends or accepts a friend request, and ends a block.
@@ -129,7 +128,7 @@ impl Messenger {
             .await
     }
 
-    /// Blocks an account.
+    /// Blocks an account. That also ends a call with it, and hides its typing and its mentions in rooms.
     pub async fn block(&self, account: String) -> Result<()> {
         self.change(|client| async move { client.block(&account).await })
             .await
@@ -175,12 +174,7 @@ impl Messenger {
     where
         F: Future<Output = Result<(), SendError>> + Send + 'static,
     {
-        let responses = self.core.link()?.exchange(send).await?.into_iter();
-        let lists = responses.filter_map(|event| match event {
-            Event::Nodes(nodes) => nodes.nodelist,
-            _ => None,
-        });
-        Ok(lists.flatten().collect())
+        self.core.link()?.ids(send).await
     }
 
     pub(super) async fn change<F>(&self, send: impl FnOnce(Client) -> F) -> Result<()>

@@ -1,5 +1,6 @@
 //! Access to the state from tasks, and its transactions.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
@@ -22,6 +23,8 @@ pub(crate) struct Shared {
     /// The conversations whose profile, room or members have changed. `None` stands for all.
     pub(crate) details: broadcast::Sender<Option<ConversationId>>,
     pub(crate) calls: CallInbox,
+    /// The accounts that this one has blocked, as of the latest connection.
+    pub(crate) blocked: watch::Sender<HashSet<String>>,
     pub(crate) list_changed: watch::Sender<()>,
     /// Empty until the app opts in to `watch`.
     pub(crate) shown: watch::Sender<Option<Shown>>,
@@ -41,6 +44,7 @@ impl Shared {
             events: broadcast::Sender::new(EVENTS_MAX),
             details: broadcast::Sender::new(EVENTS_MAX),
             calls: CallInbox::default(),
+            blocked: watch::Sender::default(),
             shown: watch::Sender::default(),
             list_stale: Notify::new(),
             work: Notify::new(),

@@ -70,4 +70,16 @@ pub(crate) async fn one_call(ports: &[u16]) {
         })
         .await;
     }
+
+    caller.start(alice.account.clone(), false).unwrap();
+    reaches(&callee, CallPhase::Ringing).await;
+    assert!(callee.answer().unwrap());
+    reaches(&caller, CallPhase::Connecting).await;
+    // The account's other device blocks the caller.
+    let blocker = &world.devices[2].messenger;
+    blocker.block(bob.account.clone()).await.unwrap();
+    assert_eq!(
+        reaches(&callee, CallPhase::Ended).await.end,
+        Some(CallEnd::HungUp)
+    );
 }

@@ -74,7 +74,7 @@ pub(crate) async fn start(
         match login.open(&options, address).await {
             Ok((address, socket, LoggedIn { node, rewind_epoch })) => {
                 connected.store(address, Ordering::Relaxed);
-                let mut driver = Driver::new(options, login, address, orders, events, connected);
+                let mut driver = Driver::new(options, login.returning(), address, orders, events, connected);
                 driver.session.connected(node.clone());
                 let rewind_epochs = driver.session.rewinds.start(rewind_epoch);
                 tokio::spawn(driver.run(socket));
@@ -181,6 +181,10 @@ impl Driver {
             match self.attempt(attempt).await? {
                 Ok(opened) => return Ok(self.adopt(opened)),
                 Err(error) if error.may_heal() => reason = error.to_string(),
+                Err(ConnectError::LoginRefused(rejection)) if rejection.is_device_removed() => {
+                    self.login.note_removal();
+                    return Err(CloseReason::ForcedLogout);
+                }
                 Err(error) => return Err(CloseReason::Lost(error.to_string())),
             }
         }

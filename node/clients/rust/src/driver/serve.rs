@@ -203,6 +203,9 @@ impl Driver {
             return Some(Ended::lost(error));
         }
         hand_over_now(&self.events, &mut self.session.output.events);
+        if self.session.output.is_device_removed {
+            self.login.note_removal();
+        }
         self.session.output.forced_logout.then_some(Ended::ForcedLogout)
     }
 

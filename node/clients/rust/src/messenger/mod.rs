@@ -200,6 +200,7 @@ pub struct MessengerOptions {
     local_store: bool,
     batched_reads: bool,
     gaps: bool,
+    is_returning: bool,
     pub(crate) keeps_udtype: bool,
     address: Option<Box<AddressLogin>>,
     /// What the device has stored.
@@ -266,6 +267,16 @@ impl MessengerOptions {
         }
     }
 
+    /// Declares that the [device](Self::device) has data from an earlier login. The login then
+    /// [fails](Rejection::is_device_removed) if the device was removed since, instead of adding it again.
+    #[must_use]
+    pub fn returning(self) -> Self {
+        Self {
+            is_returning: true,
+            ..self
+        }
+    }
+
     /// Keeps `udtype` in decrypted messages. It is outside the ciphertext, so the server can read and change
     /// it.
     #[must_use]
@@ -315,6 +326,9 @@ impl Client {
         }
         if messenger.local_store {
             keys.insert(login::STORE.to_owned(), "1".to_owned());
+        }
+        if messenger.is_returning {
+            keys.insert(login::RETURNING.to_owned(), "1".to_owned());
         }
         if let Some(credential) = messenger.credential {
             keys.insert(login::CREDENTIAL.to_owned(), credential);

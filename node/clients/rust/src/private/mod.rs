@@ -24,6 +24,7 @@
 //! ```
 
 mod background;
+mod blocks;
 mod connection;
 mod deletion;
 mod pool;
@@ -38,6 +39,7 @@ use tokio::sync::mpsc;
 
 use crate::encryption::Encryption;
 use background::Late;
+use blocks::Blocks;
 
 pub use connection::MailboxConnection;
 pub(crate) use pool::Pool;
@@ -71,6 +73,7 @@ impl PrivateOptions {
 #[derive(Debug, Clone)]
 pub struct PrivateContacts {
     encryption: Encryption,
+    blocks: Arc<Blocks>,
     wake: mpsc::Sender<()>,
 }
 
@@ -85,9 +88,14 @@ impl Encryption {
         &self,
         options: PrivateOptions,
     ) -> Result<(PrivateContacts, PrivateEvents), Error> {
-        let (wake, events) = task::start(self.clone(), options.tls).await?;
-        let encryption = self.clone();
-        Ok((PrivateContacts { encryption, wake }, events))
+        let blocks = Arc::new(Blocks::new());
+        let (wake, events) = task::start(self.clone(), Arc::clone(&blocks), options.tls).await?;
+        let contacts = PrivateContacts {
+            encryption: self.clone(),
+            blocks,
+            wake,
+        };
+        Ok((contacts, events))
     }
 }
 
@@ -102,9 +110,13 @@ macro_rules! on_device {
 }
 
 impl PrivateContacts {
-    /// Returns the contacts and open invitations, by latest activity.
+    /// Returns the contacts and open invitations, by latest activity. A contact whose account is
+    /// [blocked](crate::Client::block) is left out, and has no events.
     pub async fn list(&self) -> Vec<Contact> {
-        self.encryption.device().await.private_contacts()
+        let mut contacts = self.encryption.device().await.private_contacts();
+        let hidden = self.blocks.hidden_among(&contacts);
+        contacts.retain(|contact| !hidden.contains(&contact.id));
+        contacts
     }
 
     /// Returns the last `limit` messages before the message `before`, oldest first.
@@ -215,11 +227,13 @@ impl PrivateContacts {
         on_device!(self.private_block(contact))
     }
 
-    /// Loads the contacts that other devices have added or changed. This also happens every 5 minutes.
+    /// Loads the blocked accounts, and the contacts that other devices have added or changed. This also
+    /// happens every 5 minutes.
     ///
     /// # Errors
     /// The vault cannot be loaded.
     pub async fn sync(&self) -> Result<(), Error> {
+        self.blocks.refresh(self.encryption.client()).await;
         on_device!(self.private_sync())
     }
 

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
 use super::background::Late;
+use super::blocks::Blocks;
 use crate::encryption::Encryption;
 
 /// How often broken connections and due retries are noticed.
@@ -64,6 +65,7 @@ impl PrivateEvents {
 
 struct Task {
     encryption: Encryption,
+    blocks: Arc<Blocks>,
     pages: mpsc::Receiver<TimMailbox>,
     /// Closes with the last handle.
     wake: mpsc::Receiver<()>,
@@ -74,6 +76,7 @@ struct Task {
 #[tim_macros::boxed]
 pub(super) async fn start(
     encryption: Encryption,
+    blocks: Arc<Blocks>,
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<(mpsc::Sender<()>, PrivateEvents), Error> {
     let (pushed, pages) = mpsc::channel(PAGES_MAX);
@@ -82,10 +85,12 @@ pub(super) async fn start(
         device.private_sync().await?;
         (encryption.mailboxes().await).restart(encryption.client().servers(), tls, pushed);
     }
+    blocks.refresh(encryption.client()).await;
     let (waker, wake) = mpsc::channel(1);
     let (events, queue) = mpsc::channel(EVENTS_MAX);
     let task = Task {
         encryption,
+        blocks,
         pages,
         wake,
         events,
@@ -129,9 +134,11 @@ impl Task {
 
     async fn sync(&self) {
         // Without a connection, the request would hold the device's lock until it times out.
-        if self.encryption.client().is_connected()
-            && let Err(error) = self.encryption.device().await.private_sync().await
-        {
+        if !self.encryption.client().is_connected() {
+            return;
+        }
+        self.blocks.refresh(self.encryption.client()).await;
+        if let Err(error) = self.encryption.device().await.private_sync().await {
             tracing::debug!(reason = error.code(), "cannot load the private contacts");
         }
     }
@@ -167,7 +174,12 @@ impl Task {
     }
 
     async fn report(&self) {
-        let events = self.encryption.device().await.private_events();
+        let mut events = self.encryption.device().await.private_events();
+        if !events.is_empty() {
+            let contacts = self.encryption.device().await.private_contacts();
+            let hidden = self.blocks.hidden_among(&contacts);
+            events.retain(|event| !hidden.contains(&event.contact));
+        }
         for Event { contact, message } in events {
             self.emit(match message {
                 Some(message) => PrivateEvent::Message { contact, message },

@@ -42,6 +42,8 @@ pub(crate) struct Output {
     pub(crate) later: VecDeque<(Instant, Bytes)>,
     /// The server has logged the client out, so it must not reconnect.
     pub(crate) forced_logout: bool,
+    /// That logout's reason is the removal of the device.
+    pub(crate) is_device_removed: bool,
 }
 
 /// One client's side of the protocol, over all its connections.
@@ -292,6 +294,7 @@ impl Session {
         let taken = match command {
             Some(Command::Logout) => {
                 self.output.forced_logout = true;
+                self.output.is_device_removed = ack.n.as_deref() == Some(tim_wire::extension::DEVICE_REMOVED);
                 true
             }
             Some(Command::Message | Command::RevokeMessage | Command::BurnMessage) if !ack.ok => {

@@ -304,6 +304,7 @@ fn a_forced_logout_is_noticed() {
         &TimAck::success(Command::Logout),
     );
     assert!(session.output.forced_logout && session.output.events.is_empty());
+    assert!(!session.output.is_device_removed);
 }
 
 #[test]
