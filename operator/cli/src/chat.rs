@@ -15,6 +15,7 @@ pub(crate) mod password;
 mod people;
 mod private;
 mod session;
+mod traces;
 
 pub use accounts::Accounts;
 pub use export::{export, import};
@@ -30,9 +31,10 @@ use crate::terminal::Terminal;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::path::PathBuf;
 use tim_catalogue::command_line;
-use tim_client::Server;
 use tim_client::network::is_meant_as_address;
 use tim_client::private::is_invitation;
+use tim_client::{Client, Server};
+use traces::Traces;
 
 /// The server, and the source of passwords.
 struct Place {
@@ -71,6 +73,13 @@ impl Place {
         file.with_extension("d")
             .join(file_name(&server))
             .join(file_name(name))
+    }
+
+    fn traces(&self, name: &str, files: &keys::KeyFiles) -> Traces {
+        Traces {
+            directory: self.account_directory(name),
+            device: files.device.clone(),
+        }
     }
 }
 
@@ -154,9 +163,10 @@ async fn place(global: &Global, arguments: &LoginArguments) -> Outcome<Place> {
     })
 }
 
-/// Converts the reason for a closed connection to the command's outcome.
-fn ended(reason: &tim_client::CloseReason) -> Outcome {
+/// Converts the reason for a closed connection to the command's outcome. A removed device erases its traces.
+fn ended(reason: &tim_client::CloseReason, client: &Client, traces: &Traces) -> Outcome {
     match reason {
+        _ if client.was_removed() => Err(traces.erase_removed()),
         tim_client::CloseReason::ByApplication => Ok(Exit::Done),
         other => Err(Failure::new(
             &command_line::SERVER_UNREACHABLE,

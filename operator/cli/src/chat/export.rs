@@ -2,6 +2,7 @@
 
 pub(super) mod archive;
 mod file;
+mod private;
 mod queries;
 mod record;
 mod restore;

@@ -3,7 +3,7 @@
 use crate::failure::{Failure, Outcome};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
-use tim_local::file::{FileError, Readers, read_optional, remove_file, remove_folder, write_atomically};
+use tim_local::file::{FileError, Readers, read_optional, remove_file, write_atomically};
 
 const LINES_MAX: usize = 100;
 
@@ -55,10 +55,6 @@ impl KeptLines {
 
     pub(super) fn remove(&self, id: i64) -> Outcome<()> {
         remove_file(&self.path(id)).map_err(failure)
-    }
-
-    pub(super) fn remove_all(&self) -> Outcome<()> {
-        remove_folder(&self.0).map_err(failure)
     }
 
     fn path(&self, id: i64) -> PathBuf {

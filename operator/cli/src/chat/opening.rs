@@ -125,7 +125,14 @@ impl Attempt<'_> {
         }
     }
 
+    /// A removed device also erases its traces.
     fn failure(&self, error: &Error) -> Failure {
+        if let Error::Connect(ConnectError::LoginRefused(rejection)) = error
+            && rejection.is_device_removed()
+            && let Purpose::EncryptedChat(files) | Purpose::PrivateChat(files) = self.purpose
+        {
+            return self.place.traces(self.name, files).erase_removed();
+        }
         match error {
             Error::Connect(ConnectError::LoginRefused(rejection)) => account_refused(self.name, rejection),
             Error::Connect(other) => Failure::new(&command_line::SERVER_UNREACHABLE, other.to_string()),
@@ -143,7 +150,7 @@ impl Attempt<'_> {
             if let Purpose::EncryptedChat(files) | Purpose::PrivateChat(files) = self.purpose {
                 let store = DeviceStore::open(&files.device)?;
                 let is_shared = store.is_shared();
-                let (encryption, events) = Encryption::connect(options, messenger, store).await?;
+                let (encryption, events) = Encryption::connect(options, messenger.returning(), store).await?;
                 (encryption.client().clone(), events, Some((encryption, is_shared)))
             } else {
                 let (client, events) = Client::connect_messenger(options, messenger).await?;

@@ -8,6 +8,7 @@ mod session;
 
 use super::keys::{self, KeyFiles};
 use super::opening::{self, Purpose};
+use super::traces::Traces;
 use super::{Place, network, place};
 use crate::arguments::{ChatArguments, Global, LoginArguments};
 use crate::failure::{Failure, Outcome};
@@ -43,9 +44,10 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatAr
     if let Some(invitation) = peer.filter(|peer| is_invitation(peer)) {
         inspect(invitation).map_err(failure)?;
     }
-    let (place, encryption, events) = if arguments.network {
+    let (place, traces, encryption, events) = if arguments.network {
         let session = network::open_address(terminal, global, login, Confirm::ByApplication, true).await?;
-        (session.place, session.encryption, session.login.events)
+        let traces = session.place.traces(&login.account, &session.key_files);
+        (session.place, traces, session.encryption, session.login.events)
     } else {
         log_in(terminal, global, login).await?
     };
@@ -59,7 +61,7 @@ pub(super) async fn run(terminal: &Terminal, global: &Global, arguments: &ChatAr
         place.shown, login.account
     ));
     let session = session::Session::new(terminal, &encryption, contacts);
-    let outcome = session.run(peer, events, changes).await;
+    let outcome = session.run(peer, events, changes, &traces).await;
     encryption.client().clone().close().await;
     outcome
 }
@@ -68,7 +70,7 @@ async fn log_in(
     terminal: &Terminal,
     global: &Global,
     login: &LoginArguments,
-) -> Outcome<(Place, Encryption, Events)> {
+) -> Outcome<(Place, Traces, Encryption, Events)> {
     let place = place(global, login).await?;
     let files = KeyFiles::of(&place, login);
     let session = opening::open(terminal, &place, &login.account, Purpose::PrivateChat(&files)).await?;
@@ -78,5 +80,6 @@ async fn log_in(
     // The history is in the device's file, which a second process could not save.
     keys::require_exclusive(is_shared)?;
     files.set_up(terminal, &encryption, is_shared).await?;
-    Ok((place, encryption, session.events))
+    let traces = place.traces(&login.account, &files);
+    Ok((place, traces, encryption, session.events))
 }

@@ -24,6 +24,7 @@ use super::kept::KeptLines;
 use super::keys::KeyFiles;
 use super::opening::{self, Login, Password, Purpose};
 use super::people::NameResolver;
+use super::traces::{KEPT_LINES, Traces};
 use super::{Place, ended, file_name};
 use crate::arguments::ChatArguments;
 use crate::exit::Exit;
@@ -37,7 +38,6 @@ use futures::future::BoxFuture;
 use invitations::Invitations;
 use selection::Selection;
 use std::collections::HashMap;
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tim_app::transcript::{Connection, Stored, Transcript};
 use tim_catalogue::command_line;
@@ -89,8 +89,7 @@ struct Session<'a> {
     key_files: KeyFiles,
     /// Set if the session is that of the account's address.
     address: Option<AddressChat>,
-    /// The account's directory on this machine.
-    directory: PathBuf,
+    traces: Traces,
     name: String,
     password: Password,
     /// The question that the next line answers.
@@ -199,7 +198,7 @@ impl<'a> Session<'a> {
         let chat_page = place.server.addresses.first().map(servers::chat_page);
         let kept = place
             .account_directory(name)
-            .join("outbox")
+            .join(KEPT_LINES)
             .join(file_name(login.client.node()));
         let session = Self {
             terminal,
@@ -220,9 +219,9 @@ impl<'a> Session<'a> {
             keeping: HashMap::new(),
             on_its_way: None,
             keys: start.keys,
+            traces: place.traces(name, &start.key_files),
             key_files: start.key_files,
             address: start.address,
-            directory: place.account_directory(name),
             name: name.to_owned(),
             password: login.password,
             prompt: None,
@@ -280,7 +279,7 @@ impl Session<'_> {
                     Ok(None) | Err(_) => self.input_ended = Some(Instant::now()),
                 },
                 event = events.next() => match event {
-                    Some(Event::Closed(reason)) => return ended(&reason),
+                    Some(Event::Closed(reason)) => return ended(&reason, &self.client, &self.traces),
                     Some(event) => Box::pin(self.event(event)).await,
                     None => return Ok(Exit::Done),
                 },

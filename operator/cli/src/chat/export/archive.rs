@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use tim_app::Item;
 use tim_local::file::create_folder;
 
-const DIRECTORY: &str = "archive";
+pub(in crate::chat) const DIRECTORY: &str = "archive";
 const EXTENSION: &str = "jsonl";
 
 /// A message to show.

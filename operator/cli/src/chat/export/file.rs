@@ -34,7 +34,7 @@ impl Draft {
         })
     }
 
-    pub(super) fn write(&mut self, record: &Record) -> Outcome<()> {
+    pub(super) fn write(&mut self, record: &impl serde::Serialize) -> Outcome<()> {
         self.records += 1;
         serde_json::to_writer(&mut self.output, record)
             .map_err(io::Error::from)

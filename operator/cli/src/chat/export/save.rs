@@ -1,9 +1,10 @@
 //! `tim export`.
 
 use super::file::Draft;
+use super::private;
 use super::queries::{Queries, failed};
 use super::record::{self, Contact, FORMAT, Flags, Header, Message, Record, Room, VERSION};
-use crate::arguments::{ExportArguments, Global};
+use crate::arguments::{ExportArguments, Global, LoginArguments};
 use crate::chat::accounts::Accounts;
 use crate::chat::keys::{self, KeyFiles};
 use crate::chat::network::Owner;
@@ -12,6 +13,7 @@ use crate::chat::place;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::quantity::count;
+use crate::servers;
 use crate::terminal::Terminal;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -19,6 +21,7 @@ use std::collections::BTreeMap;
 use tim_client::Client;
 use tim_client::encryption::{DeviceStore, Encryption, Status, Trust};
 use tim_client::messenger::{Chat, ConversationList};
+use tim_client::private::PrivateOptions;
 use tim_client::wire::ErrorCode;
 use tim_client::wire::extension::contact;
 use tim_client::wire::structs::{business, node_kind};
@@ -65,16 +68,19 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
     // Unread events would block the responses.
     drop(queries);
 
-    let (encryption, is_ready) = load_keys(terminal, &client, &files).await?;
     let mut exporter = Exporter {
-        encryption,
-        is_ready,
+        keys: load_keys(terminal, &client, &files).await?,
         draft,
         messages: 0,
         unreadable: 0,
+        incomplete: 0,
+        has_identity: false,
     };
     let summary = format!("contacts: {}, rooms: {}", contacts.len(), rooms.len());
     exporter.write(contacts, rooms).await?;
+    exporter.write_private(&arguments.login).await?;
+    exporter.write_identity().await?;
+    let gaps = exporter.gaps();
     exporter.draft.finish()?;
     client.close().await;
     let messages = count(exporter.messages);
@@ -82,14 +88,8 @@ pub async fn export(terminal: &Terminal, global: &Global, arguments: &ExportArgu
         "Exported to {} (messages: {messages}, {summary}).",
         path.display()
     ));
-    if exporter.unreadable > 0 {
-        let remedy = if is_ready {
-            "The file gives the reason for each."
-        } else {
-            "This device has no keys: export again with --recovery-file."
-        };
-        let unreadable = count(exporter.unreadable);
-        terminal.message(format!("{unreadable} messages could not be decrypted. {remedy}"));
+    for gap in gaps {
+        terminal.message(gap);
     }
     Ok(Exit::Done)
 }
@@ -119,12 +119,24 @@ async fn log_in(
     Ok((session, files, BTreeMap::new()))
 }
 
-/// Uses this machine's device, and adds it if a recovery key is given. Returns whether it can decrypt.
-async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Outcome<(Encryption, bool)> {
+struct Keys {
+    encryption: Encryption,
+    /// Whether the device has the account's keys.
+    is_ready: bool,
+    /// Whether another process has the device's file.
+    is_shared: bool,
+}
+
+/// Uses this machine's device, and adds it if a recovery key is given.
+async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Outcome<Keys> {
     let may_add = files.are_named || files.recovery.exists();
     if !may_add && !files.device.exists() {
         let encryption = Encryption::new(client.clone(), DeviceStore::in_memory());
-        return Ok((encryption.map_err(keys::failure)?, false));
+        return Ok(Keys {
+            encryption: encryption.map_err(keys::failure)?,
+            is_ready: false,
+            is_shared: false,
+        });
     }
     let store = DeviceStore::open(&files.device).map_err(keys::failure)?;
     let is_shared = store.is_shared();
@@ -139,7 +151,11 @@ async fn load_keys(terminal: &Terminal, client: &Client, files: &KeyFiles) -> Ou
         keys::require_exclusive(is_shared)?;
         files.add_device(terminal, &encryption, status).await?;
     }
-    Ok((encryption, must_add || status == Status::Ready))
+    Ok(Keys {
+        encryption,
+        is_ready: must_add || status == Status::Ready,
+        is_shared,
+    })
 }
 
 /// Merges the conversation list, which holds the top 10,000, with the archived rooms and the complete lists
@@ -224,19 +240,56 @@ async fn add_details(queries: &mut Queries, contacts: &mut [Contact], rooms: &mu
 }
 
 struct Exporter {
-    encryption: Encryption,
-    /// Whether the device has the account's keys.
-    is_ready: bool,
+    keys: Keys,
     draft: Draft,
     messages: u64,
     unreadable: u64,
+    /// The private chats that may lack messages.
+    incomplete: u64,
+    has_identity: bool,
 }
 
 impl Exporter {
+    /// Returns a sentence for each part of the account's messages that the file lacks.
+    fn gaps(&self) -> Vec<String> {
+        let mut gaps = Vec::new();
+        if self.unreadable > 0 {
+            let unreadable = count(self.unreadable);
+            gaps.push(format!(
+                "{unreadable} messages could not be decrypted. The file gives the reason for each."
+            ));
+        }
+        if self.incomplete > 0 {
+            let incomplete = count(self.incomplete);
+            gaps.push(format!("Private chats that may lack messages: {incomplete}."));
+        }
+        if self.has_identity && !self.keys.is_ready {
+            let text = "This device has no keys, so encrypted messages and private chats are missing. Export \
+                        again with --recovery-file.";
+            gaps.push(text.to_owned());
+        }
+        gaps
+    }
+
+    async fn write_private(&mut self, login: &LoginArguments) -> Outcome<()> {
+        if !self.keys.is_ready {
+            return Ok(());
+        }
+        let mut options = PrivateOptions::default();
+        if let Some(tls) = servers::trusting_others(login.ca.as_deref())? {
+            options = options.trusting(tls);
+        }
+        let options = (!self.keys.is_shared).then_some(options);
+        let counts = private::write(&self.keys.encryption, options, &mut self.draft).await?;
+        self.messages += counts.messages;
+        self.incomplete = counts.incomplete;
+        Ok(())
+    }
+
     async fn write(&mut self, contacts: Vec<Contact>, rooms: Vec<Room>) -> Outcome<()> {
         let mut chats = Vec::new();
         for mut contact in contacts {
-            if self.is_ready
+            if self.keys.is_ready
                 && (contact.flags.encrypted
                     || [contact::FRIEND, contact::BLOCKED].contains(&contact.relation.as_str()))
             {
@@ -252,12 +305,19 @@ impl Exporter {
         for chat in &chats {
             self.write_messages(chat).await?;
         }
-        self.write_identity().await
+        Ok(())
     }
 
     /// Leaves out a fingerprint that has changed or whose record is invalid.
     async fn add_fingerprint(&self, contact: &mut Contact) -> Outcome<()> {
-        match self.encryption.device().await.contact(&contact.account).await {
+        match self
+            .keys
+            .encryption
+            .device()
+            .await
+            .contact(&contact.account)
+            .await
+        {
             Ok(Some(known)) if known.trust != Trust::Changed => {
                 contact.verified = known.trust == Trust::Verified;
                 contact.fingerprint = Some(known.fingerprint);
@@ -270,12 +330,13 @@ impl Exporter {
 
     /// Comes last, so that the vault holds the identities that the export has pinned.
     async fn write_identity(&mut self) -> Outcome<()> {
-        let mut device = self.encryption.device().await;
+        let mut device = self.keys.encryption.device().await;
         let exported = device.export_identity().await.map_err(failed)?;
         let Some(exported) = exported else {
             return Ok(());
         };
-        let fingerprint = device.fingerprint().filter(|_| self.is_ready);
+        self.has_identity = true;
+        let fingerprint = device.fingerprint().filter(|_| self.keys.is_ready);
         let data = BASE64_STANDARD.encode(exported);
         self.draft.write(&Record::Identity { fingerprint, data })
     }
@@ -283,7 +344,7 @@ impl Exporter {
     async fn write_messages(&mut self, chat: &Chat) -> Outcome<()> {
         let mut before = None;
         loop {
-            let page = match self.encryption.history_page(chat, before, PAGE_SIZE).await {
+            let page = match self.keys.encryption.history_page(chat, before, PAGE_SIZE).await {
                 Ok(page) => page,
                 Err(error) => {
                     let code = error.rejection().and_then(|rejection| rejection.code());

@@ -4,6 +4,7 @@ use super::command::{self, Command};
 use super::failure;
 use super::screen::{self, Transcript};
 use crate::chat::ended;
+use crate::chat::traces::Traces;
 use crate::exit::Exit;
 use crate::failure::{Failure, Outcome};
 use crate::terminal::{Colour, Painted, Terminal, sanitize};
@@ -60,6 +61,7 @@ impl<'a> Session<'a> {
         peer: Option<&str>,
         mut events: Events,
         mut changes: PrivateEvents,
+        traces: &Traces,
     ) -> Outcome {
         // The client reads no response unless its events are consumed.
         let mut closed = tokio::spawn(async move {
@@ -94,7 +96,13 @@ impl<'a> Session<'a> {
                     Ok(None) | Err(_) => break false,
                 },
                 Some(change) = changes.next() => self.changed(change).await,
-                reason = &mut closed => return reason.ok().flatten().map_or(Ok(Exit::Done), |reason| ended(&reason)),
+                reason = &mut closed => {
+                    let Ok(Some(reason)) = reason else { return Ok(Exit::Done) };
+                    // The background task must end first, or it could save an erased device again.
+                    drop(self.contacts);
+                    while changes.next().await.is_some() {}
+                    return ended(&reason, self.encryption.client(), traces);
+                }
                 _ = marks.tick() => self.mark_read().await,
             }
         };
@@ -305,7 +313,12 @@ impl<'a> Session<'a> {
             self.known.insert(contact.id.clone(), contact);
         }
         for (id, contact) in earlier {
-            self.note(&format!("blocked and deleted {}", screen::name(&contact)));
+            let name = screen::name(&contact);
+            if self.contacts.history(&id, None, 0).await.is_ok() {
+                self.note(&format!("{name} is hidden while you block that account"));
+            } else {
+                self.note(&format!("blocked and deleted {name}"));
+            }
             self.selected.take_if(|selected| *selected == id);
         }
     }

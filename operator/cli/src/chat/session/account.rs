@@ -4,7 +4,6 @@ use super::Session;
 use crate::chat::password::Hidden;
 use tim_client::private::PrivateOptions;
 use tim_client::wire::TimAck;
-use tim_local::file::remove_file;
 
 pub(super) enum Question {
     /// The password, or the account's name if the password was generated.
@@ -38,6 +37,7 @@ impl Session<'_> {
         self.note(
             "This permanently deletes your account and the messages that you sent. tim export saves a copy.",
         );
+        self.note("Private contacts keep your messages, and so does anyone who has saved a copy.");
         let proof = if self.password.is_generated {
             self.name.clone()
         } else {
@@ -107,8 +107,7 @@ impl Session<'_> {
                 "cannot delete your mailboxes at {url}; they will expire"
             ));
         }
-        self.report(self.kept.remove_all());
-        if let Err(error) = remove_file(&self.key_files.device) {
+        if let Err(error) = self.traces.erase_device() {
             self.note(&crate::failure::chain(&error));
         }
     }

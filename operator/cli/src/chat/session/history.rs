@@ -35,7 +35,7 @@ impl Session<'_> {
             }
             return;
         }
-        match archive::conversations(&self.directory) {
+        match archive::conversations(&self.traces.directory) {
             Ok(lines) if lines.is_empty() => self.note("the archive is empty; tim import fills it"),
             Ok(lines) => lines.iter().for_each(|line| self.note(line)),
             Err(failure) => self.note(&failure.to_string()),
@@ -44,10 +44,11 @@ impl Session<'_> {
 
     /// Returns how many messages it showed.
     fn show_archived(&self, names: &[&str], count: usize, except: &[Item]) -> usize {
-        let messages = archive::latest(&self.directory, names, count, except).unwrap_or_else(|failure| {
-            self.note(&failure.to_string());
-            Vec::new()
-        });
+        let messages =
+            archive::latest(&self.traces.directory, names, count, except).unwrap_or_else(|failure| {
+                self.note(&failure.to_string());
+                Vec::new()
+            });
         for Archived { sender, text } in &messages {
             let remark = Painted::new("   (archive)", Colour::Quiet);
             let line = sanitize(&format!("{sender}: {text}"));

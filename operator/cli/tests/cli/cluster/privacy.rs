@@ -107,6 +107,7 @@ fn devices_are_added_and_removed(place: &Place, alice: &mut Running) {
     alice.type_line("/devices remove 2");
     note(alice, "device removed");
     assert_eq!(phone.await_end().code(), Some(1));
+    assert!(!place.folder.path().join("phone.json").exists());
 }
 
 fn import_keeps_the_identity(old: &Place, fingerprint: &str) {

@@ -182,6 +182,11 @@ fn deleting_an_account_deletes_its_mailboxes() {
     alice.await_output("Bob: hello");
     assert_eq!(alice.finish().code(), Some(0), "{}", alice.errors());
 
+    assert_eq!(place.exit_code(&["export", "--as", "alice", "alice.jsonl"]), 0);
+    let export = std::fs::read_to_string(place.folder.path().join("alice.jsonl")).unwrap();
+    let is_hello = |line: &&str| line.contains(r#""privateMessage""#) && line.contains(r#""text":"hello""#);
+    assert_eq!(export.lines().filter(is_hello).count(), 1, "{export}");
+
     let mut alice = place.start(&["chat", "--as", "alice"]);
     alice.type_line("/delete-account");
     alice.type_line("alice");
