@@ -698,7 +698,7 @@ causes! {
         reason: "DeviceRemoved",
         what: "This device was removed from its account.",
         why: "Another device or an administrator has removed it, perhaps because it is lost.",
-        meaning: "The app layers, the chat page and tim chat erase the account's messages and keys on this device.",
+        meaning: "The app layers, the chat page and tim chat erase the device's messages and keys.",
         remedy: "erase the account's data on this device, and log in as a new device",
         severity: Stays,
     }

@@ -46,3 +46,38 @@ impl Blocks {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tim_e2ee::private::ContactState;
+    use tim_wire::extension::TimConversation;
+    use tim_wire::extension::contact::FRIEND;
+
+    use super::*;
+
+    #[test]
+    fn only_a_contact_that_states_a_blocked_account_is_hidden() {
+        let item = |(peer, relation): (&str, &str)| TimConversation {
+            peer: Some(peer.to_owned()),
+            contact: Some(relation.to_owned()),
+            ..TimConversation::default()
+        };
+        let items = [("mallory", BLOCKED), ("bob", FRIEND)].map(item);
+        let blocks = Blocks(Mutex::new(ConversationList::restore(None, items.into())));
+        let contact = |account: Option<&str>| Contact {
+            id: format!("to {}", account.unwrap_or("a guest")),
+            name: String::new(),
+            state: ContactState::Active,
+            account: account.map(str::to_owned),
+            fingerprint: None,
+            url: None,
+            mailboxes: Vec::new(),
+            unread: 0,
+            pending: 0,
+            incomplete: false,
+            last: None,
+        };
+        let contacts = [Some("mallory"), Some("bob"), None].map(contact);
+        assert_eq!(Vec::from_iter(blocks.hidden_among(&contacts)), ["to mallory"]);
+    }
+}

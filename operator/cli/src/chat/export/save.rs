@@ -310,14 +310,8 @@ impl Exporter {
 
     /// Leaves out a fingerprint that has changed or whose record is invalid.
     async fn add_fingerprint(&self, contact: &mut Contact) -> Outcome<()> {
-        match self
-            .keys
-            .encryption
-            .device()
-            .await
-            .contact(&contact.account)
-            .await
-        {
+        let mut device = self.keys.encryption.device().await;
+        match device.contact(&contact.account).await {
             Ok(Some(known)) if known.trust != Trust::Changed => {
                 contact.verified = known.trust == Trust::Verified;
                 contact.fingerprint = Some(known.fingerprint);
