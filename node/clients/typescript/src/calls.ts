@@ -107,6 +107,8 @@ export class Calls {
       client.on("state", resume),
       client.on("message", (message) => this.receive(message)),
       client.on("edited", (edit) => this.receive(edit)),
+      client.on("changed", () => void this.#endIfBlocked()),
+      client.on("synced", () => void this.#endIfBlocked()),
       client.on("state", ({ state }) => state === "closed" && this.close()),
       // The invitation's `mid` may now name another message.
       client.on("rewind", () => this.#state.call && Object.assign(this.#of(this.#state.call), { mid: undefined })),
@@ -200,6 +202,8 @@ export class Calls {
     if (!signal || peer === undefined || peer === me || conversation.room !== undefined || encrypted?.retired) return;
     // The server could otherwise answer in the peer's place.
     if (!encrypted && (await this.#client.isEncrypted(conversation))) return;
+    // The invitation may have waited since before the block.
+    if (signal.type === "invite" && (await this.#client.hasBlocked(peer))) return;
     let age = Date.now() - timestamp;
     // This device's clock may be wrong.
     if (signal.type === "invite" && from !== me && age > RING_MS / 4) {
@@ -214,6 +218,12 @@ export class Calls {
       this.#of(call).mid = message.mid;
       this.#save(call);
     }
+  }
+
+  /** The server stops only a blocked account's signals, and not its media. */
+  async #endIfBlocked(): Promise<void> {
+    const call = this.#state.active;
+    if (call && (await this.#client.hasBlocked(call.peer)) && call === this.#state.active) this.hangUp();
   }
 
   /** Returns nothing unless `isWanted` holds both before and after the user has granted access. */

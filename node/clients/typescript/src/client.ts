@@ -1,6 +1,7 @@
 // The operations of the tim protocol, one method each, and those that combine several requests.
 
 import { isMeantAsAddress, readAddress, toAccount } from "./address.ts";
+import { withoutBlocked } from "./blocks.ts";
 import { outdatedMid, streamStopped, TimError } from "./errors.ts";
 import { exportLines } from "./export.ts";
 import { required, toTarget } from "./extension.ts";
@@ -14,6 +15,7 @@ import {
   type Content,
   type Conversation,
   checkMessageId,
+  type Event,
   type GrowingMessage,
   type Message,
   newMessageId,
@@ -68,11 +70,21 @@ export class Client extends Management {
   #subscriptions = new Set<string>();
   #WebSocket: ClientOptions["WebSocket"];
   #privateContacts?: Promise<PrivateContacts>;
+  #blocked: string[] = [];
+  /** The request for `#blocked`, until that may have changed. */
+  #blockedLoaded?: Promise<unknown>;
+  #hasBlocked = (account: string) => this.hasBlocked(account);
 
   constructor(options: ClientOptions) {
     super(options);
     this.#WebSocket = options.WebSocket;
-    this.on("state", ({ state }) => state === "online" && this.#resubscribe());
+    this.on("state", ({ state }) => {
+      this.#blockedLoaded = undefined;
+      if (state === "online") this.#resubscribe();
+    });
+    this.on("changed", ({ conversation }) => {
+      if (!conversation?.room) this.#blockedLoaded = undefined;
+    });
   }
 
   /**
@@ -218,7 +230,13 @@ export class Client extends Management {
     if (!this.account) throw new TimError("disconnected", "private contacts need a login; await connect() first");
     this.#privateContacts ??= import("./private_contacts.ts").then(
       ({ PrivateContacts }) =>
-        new PrivateContacts(this, keys, this.#WebSocket ?? WebSocket, (event) => this.notify(event)).start(),
+        new PrivateContacts(
+          this,
+          keys,
+          this.#WebSocket ?? WebSocket,
+          (event) => this.notify(event),
+          this.#hasBlocked,
+        ).start(),
       (cause) => {
         this.#privateContacts = undefined;
         throw new TimError("disconnected", `cannot load the code of private contacts: ${cause}`, { cause });
@@ -286,12 +304,25 @@ export class Client extends Management {
     return this.#change(Business.RemoveFriend, account);
   }
 
+  /** Also ends the friendship, a call, the account's typing and mentions in rooms, and hides it as a private contact. */
   block(account: string): Promise<void> {
     return this.#change(Business.Block, account);
   }
 
   blocked(): Promise<string[]> {
     return this.#list(Business.Blocked);
+  }
+
+  /** Like `blocked`, but it makes a request only after a change. During an outage, the last response counts. */
+  async hasBlocked(account: string): Promise<boolean> {
+    if (this.state === "online") {
+      this.#blockedLoaded ??= this.blocked().then(
+        (all) => (this.#blocked = all),
+        () => {},
+      );
+      await this.#blockedLoaded;
+    }
+    return this.#blocked.includes(account);
   }
 
   /** Unknown accounts are omitted. */
@@ -444,6 +475,13 @@ export class Client extends Management {
     return this.post(Command.Stream, { id: 0, VNode: room, dtype, body: toBase64(data), fromNode: "" });
   }
 
+  /** The list counts the mentions as they arrive, and a ciphertext has its own. */
+  protected override async complete(event: Event): Promise<Event | undefined> {
+    const delivered = await withoutBlocked(event, this.#hasBlocked);
+    const completed = delivered && (await super.complete(delivered));
+    return completed && withoutBlocked(completed, this.#hasBlocked);
+  }
+
   #resubscribe(): void {
     for (const room of this.#subscriptions) {
       this.#virtualRoom(VirtualRoom.Subscribe, room).catch((error) => {
@@ -466,6 +504,8 @@ export class Client extends Management {
   }
 
   #business(kind: JobKind, rtype: number, fields: object): Promise<Payload[]> {
+    // A client without extensions gets no `changed`. The next request waits behind this one.
+    if (kind !== "query") this.#blockedLoaded = undefined;
     return this.call({ kind, command: Command.Business, payload: { rtype, ...fields } });
   }
 

@@ -211,6 +211,8 @@ export class Connection {
       "tim.batchedReads": extensions ? "1" : undefined,
       "tim.device": id,
       "tim.gaps": gaps ? "1" : undefined,
+      // Otherwise a password or a token would undo a removal that this client has missed.
+      "tim.returning": this.account && id ? "1" : undefined,
       "tim.store": localStore ? "1" : undefined,
     };
     const used = this.atStandby ?? credentials;
@@ -240,7 +242,9 @@ export class Connection {
     }
     const { payload } = frame;
     const acked = frame.command === Command.Ack ? payload.timType : undefined;
-    if (acked === Command.Logout) {
+    if (acked === Command.Logout && payload.n === "deviceRemoved") {
+      this.close(new TimError("loggedOut", "TIM-P260 this device was removed from the account"));
+    } else if (acked === Command.Logout) {
       this.#loggedOut(
         new TimError("loggedOut", "another login, a password change or an administrator ended the session"),
       );

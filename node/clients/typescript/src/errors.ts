@@ -67,6 +67,9 @@ export class TimError extends Error {
   }
 }
 
+/** Whether another device or an administrator has removed this device, which should then erase the account's data. */
+export const isDeviceRemoved = (error?: TimError) => error?.timCode === "TIM-P260";
+
 export const isOutage = ({ temporary, kind }: TimError) => temporary || kind === "disconnected" || kind === "timeout";
 
 /** Not `disconnected`, because applications repeat such calls. */

@@ -110,13 +110,13 @@ async function* messageRecords(client: Client, conversation: Conversation): Asyn
 /** The history is this device's, so it first fetches what the mailboxes still hold. */
 async function* privateRecords(contacts: PrivateContacts): AsyncGenerator<object> {
   await contacts.sync();
-  for (const { id: contact } of contacts.list) {
+  for (const { id: contact } of contacts.all) {
     // A contact's cluster that is down must not stop the export.
     const isFetched = await contacts.fetch(contact).then(
       () => true,
       () => false,
     );
-    const current = contacts.list.find(({ id }) => id === contact);
+    const current = contacts.all.find(({ id }) => id === contact);
     if (!current) continue;
     const { name, account, fingerprint, incomplete } = current;
     yield { type: "privateContact", contact, name, account, fingerprint, incomplete: incomplete || !isFetched };

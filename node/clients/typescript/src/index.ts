@@ -6,7 +6,7 @@ export type { Credentials, DeviceCredentials, Socket, State } from "./connection
 export type { SavedList } from "./conversation_list.ts";
 export { type BrowserDeviceStore, type DeviceStore, indexedDbStore } from "./device_store.ts";
 export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "./encryption.ts";
-export { Code, type ErrorKind, TimError } from "./errors.ts";
+export { Code, type ErrorKind, isDeviceRemoved, TimError } from "./errors.ts";
 export type {
   Contact,
   ConversationPage,

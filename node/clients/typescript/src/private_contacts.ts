@@ -22,6 +22,8 @@ export class PrivateContacts {
   #keys: DeviceKeys;
   #notify: (event: Event) => void;
   #connections: MailboxConnections;
+  #hasBlocked: (account: string) => Promise<boolean>;
+  #all: readonly PrivateContact[] = [];
   #list: readonly PrivateContact[] = [];
   #pushed = new Set<string>();
   #interrupted = new Set<string>();
@@ -32,7 +34,14 @@ export class PrivateContacts {
   #timers: ReturnType<typeof setInterval>[];
 
   /** Use `client.privateContacts()`. */
-  constructor(session: Session, keys: DeviceKeys, WebSocket: SocketClass, notify: (event: Event) => void) {
+  constructor(
+    session: Session,
+    keys: DeviceKeys,
+    WebSocket: SocketClass,
+    notify: (event: Event) => void,
+    hasBlocked = async (_account: string) => false,
+  ) {
+    this.#hasBlocked = hasBlocked;
     this.#session = session;
     this.#keys = keys;
     this.#notify = notify;
@@ -61,6 +70,10 @@ export class PrivateContacts {
       setInterval(() => this.#syncInBackground(), SYNC_INTERVAL_MS),
     ];
     session.on("state", ({ state }) => this.#stateChanged(state));
+    // At once, because a request that waited for the next message would show the server whose mailbox that is in.
+    session.on("changed", ({ conversation }) => {
+      if (!conversation?.room) void this.#inBackground("events", () => this.#publish());
+    });
     if (session.state === "closed") this.#stateChanged("closed");
   }
 
@@ -75,6 +88,11 @@ export class PrivateContacts {
   /** By latest activity. Each change is a new array and a `privateContacts` event. */
   get list(): readonly PrivateContact[] {
     return this.#list;
+  }
+
+  /** Also has the contacts whose accounts are blocked. Those are not in `list` and have no events, until the block ends. */
+  get all(): readonly PrivateContact[] {
+    return this.#all;
   }
 
   /** Exchanges the contacts with the account's other devices now, instead of within 5 minutes. */
@@ -185,9 +203,18 @@ export class PrivateContacts {
   }
 
   async #publish(): Promise<void> {
+    // Their mailboxes are read as before. One that fell silent after a block would show the server whose it is.
+    const blocked = new Set<string | undefined>();
+    for (const { account } of await this.#run<PrivateContact[]>("privateContacts")) {
+      if (account && (await this.#hasBlocked(account))) blocked.add(account);
+    }
     const events = await this.#run<{ contact: string; message?: PrivateMessage }[]>("privateEvents");
-    for (const { contact, message } of events) if (message) this.#notify(["privateMessage", { contact, message }]);
-    const list = await this.#run<PrivateContact[]>("privateContacts");
+    this.#all = await this.#run<PrivateContact[]>("privateContacts");
+    const hidden = new Set(this.#all.filter(({ account }) => blocked.has(account)).map(({ id }) => id));
+    for (const { contact, message } of events) {
+      if (message && !hidden.has(contact)) this.#notify(["privateMessage", { contact, message }]);
+    }
+    const list = this.#all.filter(({ id }) => !hidden.has(id));
     if (JSON.stringify(list) === JSON.stringify(this.#list)) return;
     this.#list = list;
     this.#notify(["privateContacts", list]);
@@ -223,7 +250,7 @@ export class PrivateContacts {
     for (const url of interrupted) await this.#run("privateDisconnected", { url });
     const due = await this.#run<string[]>("privateDue");
     const hasNews = (mailbox: string) => pushed.has(mailbox) || pushed.size >= PUSHES_MAX;
-    return new Set([...this.#list.filter(({ mailboxes }) => mailboxes.some(hasNews)).map(({ id }) => id), ...due]);
+    return new Set([...this.#all.filter(({ mailboxes }) => mailboxes.some(hasNews)).map(({ id }) => id), ...due]);
   }
 
   /** Reports a task's failure once until it succeeds. An outage is no error: the work is retried. */

@@ -62,6 +62,7 @@ test("a declined call is marked as read, unless that would cover other news", as
     const marked = [];
     const calls = new Calls({
       account: "me",
+      hasBlocked: async () => false,
       conversations: [{ conversation, unread: 1, mentions: 0, preview: { mid: 7 }, ...news }],
       on: () => () => {},
       isEncrypted: async () => false,
@@ -81,7 +82,7 @@ test("only an authentic invitation that is fresh by the server's clock rings", a
   const invitation = { ...toContent(valid[0].signal), conversation: { account: "bob" }, from: "bob", timestamp };
   const phaseAfter = async (ageMs, message) => {
     const client = { account: "me", on: () => () => {}, iceServers: async () => ({ serverTime: timestamp + ageMs }) };
-    const calls = new Calls({ ...client, isEncrypted: async ({ account }) => account === "secret" });
+    const calls = new Calls({ ...client, hasBlocked: async () => false, isEncrypted: async ({ account }) => account === "secret" });
     await calls.receive(message);
     await new Promise(setImmediate);
     const phase = calls.current?.phase;

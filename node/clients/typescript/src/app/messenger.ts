@@ -3,7 +3,7 @@
 import { toAccount } from "../address.ts";
 import type { Client } from "../client.ts";
 import type { State } from "../connection.ts";
-import { Code, isOutage, TimError } from "../errors.ts";
+import { Code, isDeviceRemoved, isOutage, TimError } from "../errors.ts";
 import type { HistoryMessage, MentionOptions, MentionPage } from "../extension.ts";
 import type { Conversation, Profile, Room } from "../model.ts";
 import { cancellable } from "../platform.ts";
@@ -36,7 +36,10 @@ export interface Status {
   state: State | "suspended";
   /** Empty until the device's first login. */
   account: string;
-  /** Why it is closed. `loginRequired`: the server has refused or ended the login. `loggedOut`: the application has. */
+  /**
+   * Why it is closed. `loginRequired`: the server has refused or ended the login. `loggedOut`: the application has.
+   * If `isDeviceRemoved(cause)`, the storage and the keys are being erased. Await `close` before the next `open`.
+   */
   ended?: "otherTab" | "loginRequired" | "loggedOut" | "otherAccount" | "closed";
   /** Whether the list has been synced since `open`. */
   isSynced?: boolean;
@@ -85,6 +88,7 @@ export class Messenger {
   #ended?: Status["ended"];
   #cause?: Error;
   #error?: Error;
+  #erasure?: Promise<void>;
 
   #status = new Computed<Status>(() => {
     const { state: current = "connecting", isSuspended } = this.#client;
@@ -327,6 +331,7 @@ export class Messenger {
   async close(): Promise<void> {
     const tab = this.#takeTab();
     this.#client.close();
+    await this.#erasure;
     await this.#context.store.close();
     tab?.release();
   }
@@ -516,7 +521,15 @@ export class Messenger {
       this.#cause = new TimError("closed", "another tab has taken over; open the messenger again to take it back");
     }
     if (this.#ended === "loggedOut") this.#cause = undefined;
+    else if (isDeviceRemoved(cause)) this.#erasure = this.#eraseRemoved();
     else if (this.#tab) void this.close();
+  }
+
+  /** The failure of one erasure does not stop the other. */
+  async #eraseRemoved(): Promise<void> {
+    const hasKeys = this.#context.settings.encryption && this.#client.account;
+    const report = (error: Error) => this.#failed(error);
+    await Promise.all([this.#erase().catch(report), hasKeys && this.encryption.deleteLocalKeys().catch(report)]);
   }
 
   /** The loss of unsent messages stays until it is dismissed. */
