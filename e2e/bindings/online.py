@@ -110,13 +110,16 @@ class Online(unittest.IsolatedAsyncioTestCase):
             # The bot's store confirms all questions, as in a run that is killed before it answers.
             async with await tim.Messenger.open_with(config("echo"), tim.Options(durable_events=True)) as killed:
                 self.assertTrue(await killed.fetch(AMPLE_MILLIS))
+            async with example_bot():
+                for number in range(10):
+                    self.assertEqual(await anext(answers), f"echo: {number}")
             async with await tim.Messenger.open(config("owner")) as owner:
                 await owner.login("echo", "my-secret")
                 [device] = [device for device in await owner.devices() if not device.is_current]
                 await owner.remove_device(device.id)
             async with example_bot():
-                for number in range(10):
-                    self.assertEqual(await anext(answers), f"echo: {number}")
+                await timeline.send(tim.Outgoing(text="again"))
+                self.assertEqual(await anext(answers), "echo: again")
 
 
 unittest.main()

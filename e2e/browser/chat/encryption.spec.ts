@@ -244,7 +244,7 @@ test.describe("between two browsers", () => {
     await press(alice, "Account and settings");
     await alice.click("#devices button", "Remove");
     await submit(alice, key);
-    await phone.shows("#login .error", "You were logged out");
+    await phone.shows("#login .error", "This device was removed");
     await alice.shows("dialog h2", "Change your password");
     await pick(alice, "Cancel");
     await pick(alice, "Reset identity");

@@ -1,4 +1,5 @@
 import { expect, test } from "../support/fixtures.ts";
+import { expectErased } from "../support/stores.ts";
 import type { Tab } from "../support/tab.ts";
 import { tim } from "../support/terminal.ts";
 import {
@@ -174,7 +175,8 @@ test.describe("with two browsers", () => {
     await expect(alice.at("#devices li").filter({ hasText: "has keys" })).toHaveCount(2);
     await alice.click("#devices button", "Remove");
     await submit(alice, key);
-    await phone.shows("#login .error", "You were logged out");
+    await phone.shows("#login .error", "This device was removed");
+    await expectErased(phone.page);
     await alice.shows("dialog h2", "Change your password");
     await pick(alice, "Cancel");
     await expect(alice.at("#devices li")).toHaveCount(1);

@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { expect, test } from "../support/fixtures.ts";
 import { holdFrames } from "../support/hold.ts";
-import { expectErased } from "../support/stores.ts";
+import { expectErased, storedIn } from "../support/stores.ts";
 import type { Tab } from "../support/tab.ts";
 import {
   actOn,
@@ -169,8 +169,22 @@ test("deleting the account deletes its mailboxes, and erases the browser's store
   await bob.shows("#peer-state", "no longer receives your messages");
 });
 
-/** Removes `lost` while its page is closed, from a browser without keys. */
+/** Gives a browser that stays logged in a private chat, a stored message and a draft, beside its keys. */
+async function fillStores(tab: Tab): Promise<void> {
+  await startNew(tab, "Invite a private contact");
+  await invite(tab, "Unforgettable");
+  await choose(tab, "Notes to self");
+  await say(tab, "a note");
+  await hasReceipt(tab, "a note", /Sent|Read/);
+  await tab.at("#conversation textarea").fill("a draft");
+  const stored = async () => JSON.stringify(await storedIn(tab.page));
+  for (const part of ["Unforgettable", "tim.history.v2:alice", "tim.encrypted.alice", "tim.login"])
+    await expect.poll(stored).toContain(part);
+}
+
+/** Removes `lost` while its page is closed, from a browser without keys. It then keeps nothing. */
 async function removeWithoutKeys(lost: Tab, other: Tab, key: string): Promise<void> {
+  await fillStores(lost);
   await lost.page.goto("about:blank");
 
   await press(other, "Account and settings");
@@ -186,9 +200,13 @@ async function removeWithoutKeys(lost: Tab, other: Tab, key: string): Promise<vo
   await pick(other, "Cancel");
   // A device that still had the keys would be listed.
   await expect(other.at("#devices li")).toHaveText([/This device · has keys/]);
+
+  await lost.goto("chat");
+  await lost.shows("#login .error", "This device was removed");
+  await expectErased(lost.page);
 }
 
-test("a second device exports and catches up, a message written offline arrives once, and a removal replaces the keys", async ({
+test("a second device exports and catches up, a message written offline arrives once, and a removal erases it", async ({
   open,
   cluster,
 }) => {
@@ -202,6 +220,7 @@ test("a second device exports and catches up, a message written offline arrives 
   await receives(bob, "second");
 
   const second = await open(LOGIN);
+  await second.page.getByLabel("Stay logged in").check();
   await logIn(second, "alice");
   await press(second, "Account and settings");
   await second.shows("#encryption-state", "needs your recovery key");

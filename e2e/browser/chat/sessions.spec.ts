@@ -236,10 +236,10 @@ test.describe("with two sessions per account", () => {
     await phone.shows("#conversations .preview", "from the laptop");
     await press(phone, "Account and settings");
     await phone.click("#devices button", "Remove");
-    await laptop.shows("#login .error", "You were logged out");
+    await laptop.shows("#login .error", "This device was removed");
     await expect(phone.at("#devices > *")).toHaveCount(1);
-    await press(laptop, "Reconnect without a password");
-    await laptop.shows("#login .error", "Your session has expired");
+    await laptop.hides("#resume");
+    await logIn(laptop, "alice");
   });
 
   test("system messages are shown, also after a time offline", async ({ open, cluster, request }) => {

@@ -103,6 +103,7 @@ async function showEnded(error, chat) {
   // The device may be lost.
   chat?.history?.erase();
   switchTo("resuming");
+  await chat?.erasure;
   const problem = await (await panels()).handleRefusal(error);
   if (problem) return discardLogin(problem);
   if (error.kind !== "timeout") session.set(undefined);

@@ -69,6 +69,8 @@ export class Chat {
   isFileStranded = new Map();
   /** The decrypted last messages of chats that the app layer has not loaded, by `keyOf`. @type {Map<string, Message>} */
   previews = new Map();
+  /** Set once the server has reported this device's removal. It resolves when the stores are erased. @type {Promise<void> | undefined} */
+  erasure;
   /** Whether a call is ringing or in progress. */
   inCall = false;
   /** The messages and edits that have left the composer, but may not be in the outbox yet. */

@@ -13,7 +13,7 @@ export { showHidden, showPins } from "./conversations/pickers.js";
 export { chatShortcuts } from "./conversations/shortcuts.ts";
 export { offerNotifications } from "./account/notification_offer.ts";
 export { reportStrayMentions } from "./text/stray_mentions.ts";
-export { eraseDevice, findOwner, handleRefusal } from "./account/removal.js";
+export { eraseDevice, eraseRemoved, findOwner, handleRefusal } from "./account/removal.js";
 export { subscribe } from "./account/push_subscription.js";
 export { settingsView } from "./account/settings_view.js";
 // biome-ignore lint/style/noRestrictedImports: only lazy_forward.ts uses it, for the SDK itself

@@ -65,7 +65,7 @@ export function deleteAccount(chat, name, isProved) {
   const signOn = savedSignOn(name);
   const fields = signOn ? [] : [{ name: "password", label: t`Password`, password: "current-password" }];
   const reported = t`Reported messages stay with the administrators until they have handled the report.`;
-  const copies = t`Private contacts keep your messages, and so does anyone who has saved a copy.`;
+  const copies = t`Private contacts keep your messages, and so does anyone who has saved a copy. Private contacts learn that you are gone when they next write to you.`;
   const content = [element("p", {}, warning), element("p", {}, copies, " ", reported)];
   if (lacksKeys(chat)) {
     const text = t`Enter your recovery key in the settings first. Otherwise private contacts do not learn that you are gone.`;

@@ -1,7 +1,9 @@
 // Opens the app layer for a login, with the browser's storage.
 
+import { isDeviceRemoved } from "@timcluster/client";
 import { Messenger } from "@timcluster/client/app";
 import { Chat } from "../chat.js";
+import { panels } from "../on_demand.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
 import { showRewind, socketUrl, tenant } from "../shared/server.js";
@@ -92,13 +94,18 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
   });
   const chat = new Chat(messenger, area, history);
   chat.client.on("rewind", showRewind);
+  chat.client.on("state", ({ error }) => {
+    if (isDeviceRemoved(error)) chat.erasure = panels().then(({ eraseRemoved }) => eraseRemoved(chat, name));
+  });
   prepare?.(chat);
+  // The name has passed to another account, which must not see these drafts. Or the user logs in on a removed device.
+  const mustStartOver = () => chat.ended === "otherAccount" || (chat.erasure && credentials.password);
   const worksOffline = stays && "credential" in credentials && chat.me;
   await (worksOffline ? firstAttempt(messenger) : chat.client.connect()).catch((error) => {
-    if (chat.ended !== "otherAccount") throw error;
+    if (!mustStartOver()) throw error;
   });
-  if (chat.ended !== "otherAccount") return chat;
-  // The name has passed to another account, which must not see these drafts.
+  if (!mustStartOver()) return chat;
+  await chat.erasure;
   erase();
   return connect(name, credentials, { prepare, stays, ...overrides });
 }

@@ -2,6 +2,7 @@
 
 // biome-ignore lint/style/noRestrictedImports: the bundle omits it from the index
 import { beginSignOn, finishSignOn, SignOnError } from "../../typescript/src/sign_on.ts";
+import { Code } from "@timcluster/client";
 import { loaded, panels } from "../on_demand.js";
 import { toast } from "../shared/dom.js";
 import { t } from "../shared/i18n.js";
@@ -20,6 +21,10 @@ import { explained } from "./sign_on_errors.js";
 /** @import { SignOnRequest } from "@timcluster/client" */
 /** @import { Chat } from "../chat.js" */
 /** @import { Login } from "../shared/storage.js" */
+
+const CHECK_MS = 5000;
+/** The first byte of a request of command 98 in JSON. */
+const JSON_EXTENSION = 0xe2;
 
 /**
  * @typedef {object} Attempt
@@ -125,4 +130,23 @@ export async function renewSilently(login, stays) {
     () => true,
     () => false,
   );
+}
+
+/**
+ * Resolves to whether the server refuses a login's credential. A session also ends at a login elsewhere. This check
+ * opens none, so it does not end that one.
+ * @param {Login} login
+ */
+export async function isRefused({ credential }) {
+  if (!credential) return false;
+  const auth = { extend: { "tim.credential": credential, "tim.device": deviceId() } };
+  const request = JSON.stringify({ auth, request: { id: 1, op: "conversations", limit: 1 } });
+  const body = new Blob([Uint8Array.of(JSON_EXTENSION), request]);
+  try {
+    const response = await fetch("tim2", { method: "POST", body, signal: AbortSignal.timeout(CHECK_MS) });
+    const { error } = JSON.parse((await response.text()).slice(1));
+    return error?.code === Code.Token;
+  } catch {
+    return false;
+  }
 }

@@ -35,7 +35,8 @@ export function contactActions(chat, account) {
     },
   });
   const name = people.name(account);
-  const block = action(t`Block`, "block", t`Block ${name}?`);
+  const question = t`Block ${name}? They can no longer write to you, call, mention or invite you, and a private chat with them is hidden. You still see their messages in rooms that you share. Unblocking does not restore a friendship.`;
+  const block = action(t`Block`, "block", question);
   if (contact === "blocked") return [action(t`Unblock`, "removeFriend")];
   if (contact === "friend") return [action(t`Remove friend`, "removeFriend", t`Remove ${name}?`), block];
   if (contact === "outgoing") return [block];

@@ -45,7 +45,7 @@ export class PrivateChats {
     const { state, pending = 0, incomplete } = this.find(conversation) ?? {};
     if (state === "invited") return t`invitation not accepted yet`;
     if (state === "expired") return t`invitation expired`;
-    if (state === "unreachable") return t`no longer receives your messages`;
+    if (state === "unreachable") return t`no longer receives your messages, and may have deleted their account`;
     if (pending > 0) return t`waiting to send`;
     return incomplete ? t`some earlier messages are missing here` : "";
   }

@@ -61,8 +61,8 @@ export default {
   "Anyone can find and join it": "任何人都可以找到并加入",
   "Private chats are missing, because they need your recovery key.": "私密聊天需要恢复密钥，因此未导出。",
   "Private chats that may lack messages: {0}.": "有 {0} 个私密聊天的消息可能不完整。",
-  "Private contacts keep your messages, and so does anyone who has saved a copy.":
-    "私密联系人以及保存过副本的人仍会保留你的消息。",
+  "Private contacts keep your messages, and so does anyone who has saved a copy. Private contacts learn that you are gone when they next write to you.":
+    "私密联系人以及保存过副本的人仍会保留你的消息。私密联系人下次给你发消息时会得知你已离开。",
   Profile: "个人资料",
   "This browser needs your recovery key to export encrypted messages and private chats. Leave the field empty to export without them.":
     "此浏览器需要你的恢复密钥才能导出加密消息和私密聊天。留空则不导出这些内容。",
@@ -100,7 +100,8 @@ export default {
   "Ban {0} from the room?": "在群聊中封禁 {0}？",
   Banned: "已封禁",
   Block: "屏蔽",
-  "Block {0}?": "屏蔽 {0}？",
+  "Block {0}? They can no longer write to you, call, mention or invite you, and a private chat with them is hidden. You still see their messages in rooms that you share. Unblocking does not restore a friendship.":
+    "屏蔽 {0}？对方将无法再给你发消息、呼叫、提及或邀请你，与其的私密聊天会被隐藏。你仍会看到对方在共同群聊中的消息。取消屏蔽不会恢复好友关系。",
   Blocked: "已屏蔽",
   Browser: "浏览器",
   Busy: "对方忙线",
@@ -564,6 +565,7 @@ export default {
   "This device has no keys for this encrypted chat.": "此设备没有这个加密聊天的密钥。",
   "This device has your keys. Your fingerprint:": "此设备持有你的密钥。你的指纹：",
   "This device was removed from your encryption keys.": "此设备已从你的加密密钥中移除。",
+  "This device was removed. Its messages and keys are erased.": "此设备已被移除，其上的消息和密钥已清除。",
   "This device was removed. It needs your recovery key again.": "此设备已被移除，需要重新输入恢复密钥。",
   "This file could not be played. Try again, or download it.": "无法播放此文件，请重试或下载。",
   "This file may show where it was recorded.": "此文件可能包含拍摄地点。",
@@ -741,7 +743,7 @@ export default {
   "This private contact has ended. Exchange a new invitation.": "此私密联系已结束。请重新交换邀请。",
   "invitation not accepted yet": "邀请尚未被接受",
   "invitation expired": "邀请已过期",
-  "no longer receives your messages": "已不再接收你的消息",
+  "no longer receives your messages, and may have deleted their account": "已不再接收你的消息，可能已删除账号",
   "Waiting for your contact’s server.": "正在等待对方的服务器。",
   "waiting to send": "等待发送",
   "Waiting to send": "等待发送",
