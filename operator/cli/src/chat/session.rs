@@ -284,6 +284,7 @@ impl Session<'_> {
                     None => return Ok(Exit::Done),
                 },
                 outcome = outcome(&mut self.on_its_way) => self.outcome(outcome).await,
+                () = self.invitations.await_sync() => self.show_new_invitations(),
                 _ = friend_timer.tick() => {
                     self.selection.expire(Instant::now());
                     tokio::spawn(self.mark_read());
