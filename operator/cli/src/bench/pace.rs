@@ -2,6 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+/// The most messages that a sender still sends after the end of a run.
+const LATE_MAX: u64 = 100;
+
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Pace {
     /// Open loop. Latency counts from the scheduled time, which avoids coordinated omission.
@@ -43,6 +46,13 @@ impl Pace {
             Self::Window(window) => (under_way < *window).then(Instant::now),
         }
     }
+
+    /// Returns whether message `number` is still sent once `end` has passed. Leaving out those that a stall
+    /// has delayed would hide their latency. A sender that cannot keep the pace must not prolong the run.
+    pub(super) fn is_sent_late(&self, number: u64, end: Instant) -> bool {
+        let was_due = |number: u64| self.due(number, 0).is_some_and(|due| due < end);
+        was_due(number) && !was_due(number + LATE_MAX)
+    }
 }
 
 #[cfg(test)]
@@ -59,6 +69,16 @@ mod tests {
             Duration::from_millis(41),
             "whatever is under way"
         );
+    }
+
+    #[test]
+    fn only_a_small_backlog_is_sent_after_the_end() {
+        let start = Instant::now();
+        let pace = Pace::new(Some(1_000), 1, 0, 1, start);
+        let end = start + Duration::from_secs(1);
+        let sent = [899, 900, 999, 1_000].map(|number| pace.is_sent_late(number, end));
+        assert_eq!(sent, [false, true, true, false]);
+        assert!(!Pace::Window(2).is_sent_late(0, start));
     }
 
     #[test]

@@ -96,7 +96,9 @@ impl<To: Outlet, Stored: Fn(u64, Option<i64>, Instant)> Sender<To, Stored> {
         loop {
             let due = self.pace.due(number, under_way.len());
             let due = due.filter(|due| *due < self.period.end);
-            if Instant::now() >= self.period.end || (due.is_none() && under_way.is_empty()) {
+            let end = self.period.end;
+            let has_ended = Instant::now() >= end && !self.pace.is_sent_late(number, end);
+            if has_ended || (due.is_none() && under_way.is_empty()) {
                 break;
             }
             tokio::select! {

@@ -54,7 +54,8 @@ async fn newcomers(bench: &Bench<'_>, begin: Instant, end: Instant) -> (Storm, u
     let mut under_way = FuturesUnordered::new();
     let deadline = end + FINISH_MAX;
     loop {
-        while Instant::now() < end && under_way.len() < AT_ONCE {
+        // The first sign-up starts even if a stall has taken the whole phase.
+        while (count == 0 || Instant::now() < end) && under_way.len() < AT_ONCE {
             under_way.push(newcomer(bench, first + count));
             count += 1;
         }

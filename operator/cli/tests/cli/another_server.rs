@@ -143,9 +143,8 @@ fn bench_counts_lost_duplicated_reordered_and_unanswered_messages() {
         "1",
         "--rate",
         "20",
-        // Long enough that a stall cannot end the run before the mishandled messages are sent.
         "--duration",
-        "10s",
+        "1s",
         "--no-friends",
         "--login-wait",
         "1ms",
@@ -165,8 +164,7 @@ fn bench_counts_lost_duplicated_reordered_and_unanswered_messages() {
     let checks = &document["figures"]["checks"];
     let fates = ["lost", "duplicated", "reordered", "unanswered"].map(|name| checks[name].as_u64());
     assert_eq!(fates, [Some(1); 4], "{checks:#}");
-    // On a busy machine, fewer than the 200 messages may be sent.
     let stored = checks["stored"].as_u64().unwrap();
-    assert!((IS_OVERTAKEN..200).contains(&stored), "{checks:#}");
+    assert_eq!(stored, 19, "{checks:#}");
     assert!(document["figures"]["echo"]["count"].as_u64() == Some(stored) && document["passed"] == false);
 }
