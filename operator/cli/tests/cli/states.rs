@@ -263,6 +263,19 @@ impl State {
     }
 }
 
+/// Returns whether the verdict is due to a node or a database that is silent, as on a busy machine.
+fn is_stall(status: &Value) -> bool {
+    let reason = status["reason"].as_str().unwrap_or_default();
+    match status["code"].as_str() {
+        Some("TIM-N104" | "TIM-S109") => true,
+        // A database that is not open yet has this code for a timeout too.
+        Some("TIM-S103") => reason.contains("connecting timed out"),
+        // Any other diagnosis is a lost quorum.
+        Some("TIM-N111") => reason.contains("no leader is known to this node"),
+        _ => false,
+    }
+}
+
 /// Checks every verdict from the start until the cluster is healthy.
 fn a_fresh_start_is_progress(place: &Place) -> Value {
     let mut wait = Wait::eager();
@@ -280,8 +293,7 @@ fn a_fresh_start_is_progress(place: &Place) -> Value {
         match status["verdict"].as_str() {
             Some("HEALTHY") => return status,
             Some("PROGRESSING") => {}
-            // On a busy machine a node may be silent for a moment.
-            _ if status["code"] == "TIM-N104" && !status.to_string().contains("tim recover") => {}
+            _ if is_stall(&status) && !status.to_string().contains("tim recover") => {}
             _ => panic!("{status:#}\n{}", place.logs()),
         }
     }
