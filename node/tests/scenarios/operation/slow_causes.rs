@@ -10,10 +10,11 @@ use crate::support::messenger::request;
 use crate::support::raw::{Raw, auth};
 use crate::support::receiver::Receiver;
 use crate::support::repartition::{await_control_group, split_request, start};
-use crate::support::{TestCluster, eventually, operator};
+use crate::support::{TestCluster, eventually, operator, replace_file};
 use sqlx::{Connection as _, PgConnection};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
+use tim_test_support::Proxy;
 use tim_wire::Encoding;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -30,19 +31,25 @@ enum Sender {
 }
 
 impl Sender {
-    /// Sends a message, and returns its ID.
-    async fn send(self, client: &mut Raw, to: &str) -> i64 {
-        static NEXT_ID: AtomicI64 = AtomicI64::new(1);
-        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        let text = format!("slow {id}");
+    /// Awaits the echo of a message, or gives up.
+    async fn follow(self, client: &mut Raw, id: i64) {
         if self == Self::Waits {
-            return client.send_text(to, &text).await.id.unwrap();
+            client.skip_to(|echo| echo.id == Some(id)).await;
+        } else {
+            sleep(SENDER_TIMEOUT).await;
+            client.disconnect().await;
         }
-        client.say_with_id(to, &text, Some(id)).await;
-        sleep(SENDER_TIMEOUT).await;
-        client.disconnect().await;
-        id
     }
+}
+
+/// Sends a message, and returns its ID once the node has read it. A stall that is timed from any earlier
+/// moment could be over by then.
+async fn submit(client: &mut Raw, to: &str) -> i64 {
+    static NEXT_ID: AtomicI64 = AtomicI64::new(1);
+    let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+    client.say_with_id(to, "slow", Some(id)).await;
+    client.ping().await;
+    id
 }
 
 /// Alice is logged in at the first node, and has written to Bob.
@@ -80,11 +87,12 @@ impl Chat {
 
     /// Sends a message, and ends its stall with `release`.
     async fn stalled(&mut self, sender: Sender, release: impl Future<Output = ()>) -> Trace {
+        let id = submit(&mut self.alice, &self.bob_id).await;
         let release = async {
             sleep(STALL).await;
             release.await;
         };
-        let (id, ()) = tokio::join!(sender.send(&mut self.alice, &self.bob_id), release);
+        tokio::join!(sender.follow(&mut self.alice, id), release);
         let trace = Trace::of(&self.collector, id).await;
         if sender == Sender::Disconnects {
             Box::pin(self.cluster.ready(0)).await;
@@ -137,12 +145,13 @@ async fn check(cause: &str, place: Option<&str>, mut incident: impl AsyncFnMut(S
     }
 }
 
-/// Also returns an administrator's connection.
-async fn on_postgres(server: &Server, storage: &'static str) -> (Chat, PgConnection) {
+/// The node reaches the server at `port`. Also returns an administrator's connection.
+async fn on_postgres(server: &Server, port: u16, storage: &'static str) -> (Chat, PgConnection) {
     let mut cluster = TestCluster::prepare(1, &["d0"]).steady();
     cluster.storage = storage;
-    cluster.use_server(server);
-    let dsn = std::fs::read_to_string(cluster.directory.path().join("dsn/d0")).unwrap();
+    let name = server.create_database().unwrap();
+    let dsn = format!("postgres://postgres@127.0.0.1:{port}/{name}");
+    replace_file(&cluster.directory.path().join("dsn/d0"), &dsn);
     let chat = Box::pin(Chat::start(cluster)).await;
     (chat, PgConnection::connect(&dsn).await.unwrap())
 }
@@ -155,7 +164,7 @@ async fn run(connection: &mut PgConnection, statements: &'static str) {
 #[ignore = "starts processes"]
 async fn locked_table() {
     let server = Server::start(Kind::Postgres).unwrap();
-    let (mut chat, mut administrator) = Box::pin(on_postgres(&server, "")).await;
+    let (mut chat, mut administrator) = Box::pin(on_postgres(&server, server.port(), "")).await;
     check("database", Some("d0"), async |sender: Sender| {
         run(&mut administrator, "BEGIN; LOCK TABLE tim_message").await;
         chat.stalled(sender, run(&mut administrator, "ROLLBACK")).await
@@ -167,7 +176,10 @@ async fn locked_table() {
 #[ignore = "starts processes"]
 async fn stopped_database() {
     let mut server = Server::start(Kind::Postgres).unwrap();
-    let (mut chat, _) = Box::pin(on_postgres(&server, "")).await;
+    // A node whose own probe is refused first would reject the message at once. The proxy closes connections
+    // instead, after which messages wait.
+    let proxy = Proxy::start(server.port()).unwrap();
+    let (mut chat, _) = Box::pin(on_postgres(&server, proxy.port(), "")).await;
     check("unreachable", Some("d0"), async |sender: Sender| {
         server.crash().unwrap();
         chat.stalled(sender, async { server.restart().unwrap() }).await
@@ -180,7 +192,8 @@ async fn stopped_database() {
 #[ignore = "starts processes"]
 async fn exhausted_pool() {
     let server = Server::start(Kind::Postgres).unwrap();
-    let (chat, mut administrator) = Box::pin(on_postgres(&server, "connections_max = 2\n")).await;
+    let (chat, mut administrator) =
+        Box::pin(on_postgres(&server, server.port(), "connections_max = 2\n")).await;
     let port = chat.cluster.port(0);
     chat.cluster.register(0, "carol").await;
     let mut bob = Raw::online(port, "bob", None, Encoding::Json).await;
@@ -193,14 +206,16 @@ async fn exhausted_pool() {
         })
         .await;
         let since_ns = UNIX_EPOCH.elapsed().unwrap().as_nanos();
+        let id = bob.send_request(request("conversations")).await;
+        bob.ping().await;
         let release = async {
             sleep(STALL).await;
             run(&mut administrator, "ROLLBACK").await;
         };
         let call = async {
-            let response = bob.call(request("conversations"));
+            let response = bob.response_where(|response| response.id == Some(id));
             if sender == Sender::Waits {
-                response.await;
+                assert_eq!(response.await.error, None);
             } else {
                 drop(timeout(SENDER_TIMEOUT, response).await);
                 bob.disconnect().await;
@@ -232,16 +247,17 @@ async fn frozen_node() {
                 continue;
             }
             chat.cluster.pause(frozen);
+            let id = submit(client, to).await;
             let since = Instant::now();
-            let send = async {
-                let id = sender.send(client, to).await;
+            let follow = async {
+                sender.follow(client, id).await;
                 (since.elapsed(), id, frozen)
             };
             let resume = async {
                 sleep(STALL).await;
                 chat.cluster.resume(frozen);
             };
-            longest = longest.max(tokio::join!(send, resume).0);
+            longest = longest.max(tokio::join!(follow, resume).0);
             if sender == Sender::Disconnects {
                 *client = chat.cluster.login(1 - frozen, ["bob", "alice"][frozen]).await;
             }
@@ -322,7 +338,9 @@ async fn flood(rounds: u64) {
     let lines = |text: &str| log.matches(text).count() as u64;
     let of_hook = lines("waited_for=\"send_hook\"");
     assert!((1..=allowed).contains(&of_hook), "{of_hook} of {allowed}");
-    assert!(of_hook <= recorded && of_hook + dropped >= rounds * MESSAGES_PER_ROUND);
+    // On a busy machine, a message can wait even longer for something else.
+    let of_messages = lines("request=\"tim.frame message\"");
+    assert!(of_messages <= recorded && of_messages + dropped >= rounds * MESSAGES_PER_ROUND);
     assert!(dropped > 0);
 
     let exported = || {

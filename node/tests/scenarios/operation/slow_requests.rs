@@ -247,7 +247,7 @@ async fn every_kind_of_request_is_traced_when_it_is_slow() {
 #[ignore = "starts processes"]
 async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
     let (collector, endpoint) = Collector::start().await;
-    let mut cluster = TestCluster::prepare(2, &["d0"]).sharded();
+    let mut cluster = TestCluster::prepare(2, &["d0"]).steady().sharded();
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 0.0\n");
     cluster.run_all().await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
@@ -256,13 +256,13 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
         let mut sender = cluster.login(node, name).await;
         sender.send_text(to, &format!("fast from {name}")).await;
         let lock = WriteLock::take(&file).await;
-        let release = async {
-            tokio::time::sleep(STALL).await;
-            lock.release().await;
-        };
         let slow = format!("slow from {name}");
-        let (sent, ()) = tokio::join!(sender.send_text(to, &slow), release);
-        let id = sent.id.unwrap();
+        sender.say(to, &slow).await;
+        // The stall counts from when the node has read the message.
+        sender.ping().await;
+        tokio::time::sleep(STALL).await;
+        lock.release().await;
+        let id = sender.skip_to_text(&slow).await.id.unwrap();
         let line = line_of_message(&cluster, node, "a request was slow", id).await;
 
         // A slow delivery of the echo has the same ID, and the other node may export it first.
@@ -271,7 +271,8 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
         let root = root.await;
         assert_eq!(line["trace_id"], root.trace_id());
         let mut waits = collector.spans();
-        waits.retain(|span| span.parent == root.id);
+        // Such a delivery is a child too, and can end later.
+        waits.retain(|span| span.parent == root.id && span.name.starts_with("tim.wait "));
         let is_in_database = |name: &str| ["tim.wait database", "tim.wait pool"].contains(&name);
         let in_database = waits.iter().find(|span| is_in_database(&span.name));
         assert_eq!(
@@ -289,6 +290,7 @@ async fn locked_database_is_in_the_trace_of_a_message_from_any_node() {
         let lock = WriteLock::take(&file).await;
         let id = 9_000 + i64::try_from(node).unwrap();
         sender.say_with_id(to, "abandoned", Some(id)).await;
+        sender.ping().await;
         tokio::time::sleep(STALL).await;
         sender.close().await;
         tokio::time::sleep(STALL / 10).await;

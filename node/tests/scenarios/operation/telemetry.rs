@@ -27,11 +27,14 @@ const STAGES: [&str; 6] = [
 
 /// Returns the spans of a trace that has all stages on at least two nodes.
 fn whole_trace(spans: &[Span]) -> Option<Vec<Span>> {
+    // A slow lookup, transit or echo adds a delivery span, on any node.
+    let is_slow =
+        |span: &Span| span.name == "tim.deliver" && span.attributes.contains_key("tim.slow.operation");
     let traces: BTreeSet<&Vec<u8>> = spans.iter().map(|span| &span.trace).collect();
     traces.into_iter().find_map(|trace| {
         let of_trace: Vec<Span> = spans
             .iter()
-            .filter(|span| span.trace == *trace)
+            .filter(|span| span.trace == *trace && !is_slow(span))
             .cloned()
             .collect();
         let nodes: BTreeSet<&String> = of_trace.iter().map(|span| &span.node).collect();
@@ -46,7 +49,7 @@ fn whole_trace(spans: &[Span]) -> Option<Vec<Span>> {
 #[ignore = "starts processes"]
 async fn one_trace_shows_a_message_over_two_nodes_to_its_confirmation() {
     let (collector, endpoint) = Collector::start().await;
-    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).sharded();
+    let mut cluster = TestCluster::prepare(3, &["d0", "d1"]).steady().sharded();
     cluster.telemetry = format!("otlp_endpoint = \"{endpoint}\"\ntrace_ratio = 1.0\n");
     cluster.run_all().await;
     let (_, bob) = cluster.friends("canary-alice", "canary-bob").await;
