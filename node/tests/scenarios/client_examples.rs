@@ -29,6 +29,8 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(240);
 const MESSAGES: usize = 300;
 /// The node is killed after this many messages.
 const KILL_AT: usize = 100;
+/// A bot that stalls beyond the default timeout would get its event again, and would answer twice.
+const NO_REPEATED_EVENTS: &str = "[webhooks]\ntimeout_millis = 60000";
 
 /// A running example. It has its own process group, because `go run` and `cargo run` start the binary as a
 /// child.
@@ -283,7 +285,7 @@ async fn post(it: &Administered, from: &str, body: Value) -> i64 {
 #[tokio::test]
 #[ignore = "needs Python; run by e2e/test-all.sh processes"]
 async fn python_bot_streams_its_answer_to_a_signed_webhook() {
-    let it = Administered::start(1, "").await;
+    let it = Administered::start(1, NO_REPEATED_EVENTS).await;
     let (_example, bot, port) = start_bot(&it, "bot.py", "").await;
     let alice = it.register("alice").await;
 
@@ -328,7 +330,7 @@ data: [DONE]
 #[tokio::test]
 #[ignore = "needs Python; run by e2e/test-all.sh processes"]
 async fn python_assistant_answers_a_mention_with_context_and_ignores_bots() {
-    let it = Administered::start(1, "").await;
+    let it = Administered::start(1, NO_REPEATED_EVENTS).await;
     let model = Receiver::start().await;
     model.says(COMPLETION.as_bytes());
     let url = format!("http://127.0.0.1:{}/v1", model.port);
@@ -383,7 +385,7 @@ async fn python_assistant_shows_and_logs_each_failure_of_the_model() {
     const HALF: &str = r#"data: {"choices": [{"delta": {"content": "Half"}}]}"#;
     const CUT: &str = r#"data: {"choices": [{"delta": {"content": "Cut"}, "finish_reason": "length"}]}"#;
     const SORRY: &str = "Sorry, I could not get an answer from the model. Please try again later.";
-    let it = Administered::start(1, "").await;
+    let it = Administered::start(1, NO_REPEATED_EVENTS).await;
     let model = Receiver::start().await;
     let url = format!("http://127.0.0.1:{}/v1", model.port);
     let (mut example, bot, _) = start_bot(&it, "assistant.py", &url).await;

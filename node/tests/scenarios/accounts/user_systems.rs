@@ -198,11 +198,12 @@ async fn presence_gets_no_error_during_an_outage(cluster: &TestCluster, anna: &m
 async fn external_user_database(kind: Option<Kind>) {
     let operators = Operators::new(kind);
     fill(&operators).await;
-    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]);
+    let mut cluster = TestCluster::prepare(2, &["d0", "d1"]).steady();
     let statements = "login = \"SELECT id FROM people WHERE name = ? AND secret = ?\"\n\
                       exists = \"SELECT COUNT(*) FROM people WHERE id = ?\"\n\
                       may_message = \"SELECT COUNT(*) FROM friends WHERE one = ? AND other = ?\"\n\
-                      roster = \"SELECT other FROM friends WHERE one = ?\"";
+                      roster = \"SELECT other FROM friends WHERE one = ?\"\n\
+                      remembered_millis = 600000";
     cluster.extra = operators.configuration(&cluster, statements);
     invalid_statements_stop_the_start(&mut cluster).await;
     cluster.run_all().await;

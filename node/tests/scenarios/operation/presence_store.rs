@@ -386,12 +386,13 @@ async fn nodes_with_different_stores_find_each_others_sessions() {
             .cluster
             .login(number % 4, &format!("absent{number}"))
             .await;
+        let path = format!("/accounts/{account}/sessions");
         for node in 0..4 {
-            let (_, body) = chat
-                .admin
-                .get(node, &format!("/accounts/{account}/sessions"))
-                .await;
-            assert_eq!(body["online"], true);
+            // A login waits only a second for the account's primary to register the session.
+            eventually("the session is found", async || {
+                chat.admin.get(node, &path).await.1["online"] == true
+            })
+            .await;
         }
     }
     chat.recovers("across stores").await;

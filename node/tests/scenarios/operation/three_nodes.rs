@@ -36,7 +36,8 @@ async fn full_load(pairs: &[Pair]) {
 }
 
 async fn users_of_different_nodes_chat() {
-    let cluster = TestCluster::start_for_many_devices(3, &["d0", "d1"]).await;
+    let cluster = TestCluster::prepare(3, &["d0", "d1"]).steady();
+    let cluster = cluster.run_for_many_devices().await;
     let (alice, bob) = cluster.friends("alice", "bob").await;
     let mut phones = Vec::new();
     for node in 0..3 {

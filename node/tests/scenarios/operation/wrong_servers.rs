@@ -137,6 +137,11 @@ async fn restarted_node_avoids_the_former_primary() {
         (0..2).any(|index| cluster.log(index).contains("has every acknowledged commit"))
     })
     .await;
+    // The other node may have proven it, while this one has not even noticed the change.
+    eventually("node 0 uses the new server", async || {
+        cluster.try_login(0, &auth("bob", "secret")).await.is_ok()
+    })
+    .await;
     cluster.ready(0).await;
     send(&cluster, 0, &bob, "one").await;
 

@@ -5,7 +5,7 @@
 use crate::support::authority::base64_key;
 use crate::support::load::{Pair, TRICKLE, pace_each};
 use crate::support::repartition::await_control_group;
-use crate::support::{TestCluster, replace_file};
+use crate::support::{TestCluster, eventually, replace_file};
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
@@ -76,8 +76,15 @@ async fn rotation_under_load_survives_failures_and_leaves_no_old_key() {
     let old = key_ids(&cluster);
     assert_eq!(old.len(), 1, "{old:?}");
 
-    let leader = cluster.status(0).await["control"]["leader"].take();
-    let leader = cluster.nodes.iter().position(|node| leader == node.name).unwrap();
+    // A stall can have started an election.
+    let mut leader = None;
+    eventually("a leader", async || {
+        let name = cluster.status(0).await["control"]["leader"].take();
+        leader = cluster.nodes.iter().position(|node| name == node.name);
+        leader.is_some()
+    })
+    .await;
+    let leader = leader.unwrap();
     let paused = (leader + 1) % 3;
     let third = (leader + 2) % 3;
     python(&cluster, PAUSE, Some(cluster.pid(paused)));
