@@ -252,12 +252,11 @@ async fn direct_conversation_from_setup_to_account_deletion() {
     cluster.run_all().await;
     let (mut alice, mut bob) = friends(&cluster).await;
     keys_are_swapped_atomically(&mut alice, &mut bob).await;
-    other_sessions_learn_of_new_keys(&cluster, &mut alice).await;
+    Box::pin(other_sessions_learn_of_new_keys(&cluster, &mut alice)).await;
     let epoch = only_the_current_epoch_is_accepted(&cluster, &mut alice, &mut bob).await;
     Box::pin(deletion_removes_keys_and_grants(&cluster, alice, bob, &epoch)).await;
 }
 
-#[tim_macros::boxed]
 async fn other_sessions_learn_of_new_keys(cluster: &TestCluster, alice: &mut User) {
     let mut laptop = Raw::online(cluster.port(0), "alice", Some("laptop"), Encoding::Json).await;
     alice.put_keys("alice", "a private name", false).await;

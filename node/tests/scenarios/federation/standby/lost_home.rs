@@ -15,11 +15,15 @@ async fn standby_of_a_home_that_hangs_names_it_and_serves_the_files_that_it_has(
         net[site].enable_attachments("");
     }
     let (mut owner, mut alice) = start(&mut net).await;
+    net.until_partner(BETA, ALPHA, "active").await;
     let mut bob = friend_at(&net, GAMMA, &mut alice).await;
     let pass = Pass::issue(&net, &mut owner, "laptop").await;
     let copied = send(&net[ALPHA], &mut alice, &bob.id, vec![1; 10]).await;
     bob.receive().await;
     net[BETA].until_files(1).await;
+    // The copy is served only once the home has confirmed its hash.
+    let has_copied = |_, metrics: &str| metrics.contains("\ntim_attachment_copy_attempts_total ");
+    net[BETA].until(0, "/metrics", "done copying", has_copied).await;
     net.nothing_owed().await;
     let mut guest = pass.log_in(&net, BETA).await.unwrap();
     let status = guest.client.call(request(op::NETWORK)).await.network.unwrap();
