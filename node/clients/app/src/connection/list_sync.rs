@@ -113,12 +113,15 @@ impl Link {
 
     pub(crate) async fn mark_read(&self, id: &ConversationId) -> Result<()> {
         let name = id.clone();
-        let pending =
-            move |state: &mut State| {
-                let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
-                Ok(listed
-                    .and_then(|it| Some((it.unsent_read_mid?, it.removes_mark, it.mark_checkpoint.clone()))))
+        let pending = move |state: &mut State| {
+            let listed = state.local.get(&name).and_then(|local| local.listed.as_ref());
+            let Some(listed) = listed else {
+                return Ok(None);
             };
+            let checkpoint = listed.mark_checkpoint.clone();
+            let with_mark = |mid| (mid, listed.removes_mark, checkpoint);
+            Ok(listed.unsent_read_mid.map(with_mark))
+        };
         let Some((mid, removes_mark, checkpoint)) = self.shared.with(pending).await? else {
             return Ok(());
         };
