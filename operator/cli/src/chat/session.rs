@@ -54,7 +54,7 @@ type InFlight = Option<(Instant, BoxFuture<'static, SendResult>)>;
 const FRIEND_INTERVAL: Duration = Duration::from_secs(2);
 /// Time limit for storing the queued lines after the input has ended.
 const FINISH_MAX: Duration = Duration::from_secs(30);
-/// The time limit for storing read positions, and for storing keys before the exit.
+/// The time limit for storing read positions, reloading private names, and storing keys before the exit.
 const MARK_READ_MAX: Duration = Duration::from_secs(2);
 const KEPT: &str =
     "your lines are kept; run tim chat again on this machine to send them once the peer has accepted";

@@ -103,6 +103,9 @@ pub enum Update {
         /// The conversation.
         chat: Chat,
     },
+    /// Another device has changed this account's keys, such as a private name. Listing the devices with
+    /// [`Encryption::device`](crate::encryption::Encryption::device) reads the change.
+    Keys,
 }
 
 impl Update {
@@ -170,6 +173,7 @@ impl Update {
             event::PROFILE => Some(Self::Profile {
                 account: notification.account?,
             }),
+            event::KEYS => Some(Self::Keys),
             event::REWIND => Some(Self::Rewind),
             event::CHANGED => Some(Self::Changed { chat }),
             event::READ => Some(Self::Read {

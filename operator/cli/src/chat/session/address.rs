@@ -2,7 +2,7 @@
 
 use super::encrypted::{Keys, NO_KEYS};
 use super::selection::Selection;
-use super::{Session, Start};
+use super::{MARK_READ_MAX, Session, Start};
 use crate::arguments::{ChatArguments, Global};
 use crate::chat::command::NameLine;
 use crate::chat::network::{self, AddressSession};
@@ -117,6 +117,16 @@ impl Session<'_> {
         if self.address.is_some() {
             self.peer = self.accounts.of(&self.peer_node);
         }
+    }
+
+    /// Reads the private names after another device has changed the vault. The next start repeats a failure.
+    pub(super) async fn reload_names(&mut self) {
+        if let Some(keys) = &self.keys {
+            // This reads the vault. A sync could write it, and so notify the other device in turn.
+            let read = async { keys.encryption.device().await.devices().await };
+            tokio::time::timeout(MARK_READ_MAX, Box::pin(read)).await.ok();
+        }
+        self.load_names().await;
     }
 
     pub(super) async fn name_command(&mut self, line: NameLine) {

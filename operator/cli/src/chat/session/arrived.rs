@@ -80,6 +80,10 @@ impl Session<'_> {
                     self.check_invitations().await;
                     self.start_encryption().await;
                 }
+                Some(Update::Keys) => {
+                    self.reload_names().await;
+                    self.start_encryption().await;
+                }
                 // The peer may have accepted the friend request or enabled encryption.
                 _ => self.start_encryption().await,
             },
