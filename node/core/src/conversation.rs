@@ -76,10 +76,10 @@ pub use replica::{
     SettingRegisters, Unsolicited, VersionVector, Write,
 };
 pub use room::{
-    Applied, Declaration, DeclaredState, Invitation, MAX_MANAGERS, MAX_PROFILE_BYTES, MAX_QUIET_RUNS,
-    MAX_SLOW_MODE_SECONDS, MAX_WINDOWS, Mandates, QuietRun, QuietRuns, Rank, Redeclaration, Room, RoomBody,
-    RoomChange, RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomProfile,
-    RoomSettings, Shown, Standing, Window, Windows, concerned,
+    Applied, Audience, Declaration, DeclaredState, Invitation, MAX_MANAGERS, MAX_PROFILE_BYTES,
+    MAX_QUIET_RUNS, MAX_SLOW_MODE_SECONDS, MAX_WINDOWS, Mandates, QuietRun, QuietRuns, Rank, Redeclaration,
+    Room, RoomBody, RoomChange, RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute,
+    RoomOperation, RoomProfile, RoomSettings, Shown, Standing, Window, Windows, concerned,
 };
 pub use settled::SettledNotices;
 pub use submission::{Operation, Submission};

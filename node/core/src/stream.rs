@@ -13,12 +13,17 @@
 //! Each session numbers its frames, and a subscriber's node forwards only numbers above the highest that it
 //! has seen. One publisher's frames therefore arrive in order and without duplicates, by either route. Late
 //! frames are dropped, and nothing is stored.
+//!
+//! The [`audience`] of a stored room shares the announcements' table, the fan-out and the queues between
+//! nodes.
 
+pub mod audience;
 mod context;
 mod machine;
 mod operations;
 mod publisher;
 mod relay;
+mod subscribers;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
@@ -123,7 +128,10 @@ pub enum Message {
         operation: Operation,
     },
     /// The result of an operation. [`Outcome::NoSuchRoom`] means only that the sender does not know the room.
-    Answer { request: u64, outcome: Outcome },
+    Answer {
+        request: u64,
+        outcome: Outcome,
+    },
     /// A frame, sent to the room's relay or backup.
     Push {
         room: VirtualRoomId,
@@ -162,6 +170,7 @@ pub enum Message {
     Gone(Vec<VirtualRoomId>),
     /// Replicates a room to its relay or backup.
     Put(RoomState),
+    Audience(audience::Message),
 }
 
 impl Message {
@@ -170,6 +179,7 @@ impl Message {
     pub fn content_bytes(&self) -> usize {
         match self {
             Self::Push { frame, .. } | Self::Fan { frame, .. } => frame.body.len() + FRAME_OVERHEAD_BYTES,
+            Self::Audience(message) => message.content_bytes(),
             _ => 0,
         }
     }
@@ -200,11 +210,17 @@ pub enum Event {
     /// A session ended, and with it its subscriptions.
     SessionClosed(SessionId),
     /// A message arrived from another node.
-    Received { from: NodeName, message: Message },
+    Received {
+        from: NodeName,
+        message: Message,
+    },
     /// A message to the given node was not delivered.
     Unreached(NodeName),
     /// The set of serving nodes changed.
     ViewChanged(Arc<View>),
+    /// The view changed, but has the same serving nodes. A draining node may have gone.
+    ViewAdjusted(Arc<View>),
+    Audience(audience::Event),
     /// A deadline was reached.
     Timer,
 }
@@ -213,9 +229,15 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Send a message, in order per node. It may be lost, which [`Event::Unreached`] reports.
-    Send { to: NodeName, message: Message },
+    Send {
+        to: NodeName,
+        message: Message,
+    },
     /// Respond to a session's operation.
-    Answered { request: u64, outcome: Outcome },
+    Answered {
+        request: u64,
+        outcome: Outcome,
+    },
     /// Deliver a frame to sessions of this node.
     Deliver {
         room: VirtualRoomId,
@@ -226,9 +248,13 @@ pub enum Effect {
         to: Vec<(SessionId, Form)>,
     },
     /// Notify a session that its push was refused.
-    Refused { session: SessionId, room: VirtualRoomId },
+    Refused {
+        session: SessionId,
+        room: VirtualRoomId,
+    },
     /// This many pushes were dropped because they reached no relay in time.
     Dropped(u64),
+    Audience(audience::Effect),
 }
 
 /// Limits and timeouts of streams.
@@ -244,7 +270,7 @@ pub struct Config {
     pub max_rooms_per_owner: usize,
     /// The maximum number of accounts that a room's owner can allow to push.
     pub max_pushers: usize,
-    /// The maximum number of subscriptions per session.
+    /// The maximum number of subscriptions per session, and likewise of the rooms that it attends.
     pub max_subscriptions: usize,
     /// The maximum bytes of frames that are kept for resending, per session and room.
     pub max_unsettled_bytes: usize,

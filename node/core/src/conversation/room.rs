@@ -4,6 +4,7 @@
 //! account sees the entries in its [`Windows`]: those stored while it was a member, and notices addressed to
 //! it.
 
+mod audience;
 mod declaration;
 mod judge;
 mod mandates;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversation::{MemberRegisters, Operation, Pins, Relation, Submission, Write};
 use crate::id::{AccountId, ContentHash, Mid, RoomId, Seq};
 
+pub use audience::Audience;
 pub use declaration::Declaration;
 pub(crate) use judge::{Found, Step, judge};
 pub use mandates::{Invitation, Mandates};

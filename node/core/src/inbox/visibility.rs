@@ -63,6 +63,16 @@ impl Visibility {
         }
     }
 
+    /// Shows the messages that are for all members, as a room's audience reads them.
+    #[must_use]
+    pub fn of_audience() -> Self {
+        Self {
+            // No message is addressed to this ID.
+            member: Some(AccountId::vacant()),
+            ..Self::all()
+        }
+    }
+
     /// Shows the entries inside `windows`, or all of them.
     #[must_use]
     pub fn within(windows: Option<Windows>) -> Self {

@@ -1,6 +1,6 @@
 //! The context that the parts of the machine share while one event is handled.
 
-use super::{Config, Effect, Message};
+use super::{Config, Effect, Message, audience};
 use crate::backoff::Backoff;
 use crate::id::{NodeName, VirtualRoomId};
 use crate::placement::{self, SHARD_REPLICAS};
@@ -40,6 +40,10 @@ impl EventContext<'_> {
                 message,
             });
         }
+    }
+
+    pub(super) fn audience_effect(&mut self, effect: audience::Effect) {
+        self.effects.push(Effect::Audience(effect));
     }
 
     pub(super) fn owners(&self, room: &VirtualRoomId) -> Owners {

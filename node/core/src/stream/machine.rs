@@ -1,5 +1,7 @@
-//! The stream machine, which routes events to the relay, the publisher, the subscriptions and the operations.
+//! The stream machine, which routes events to the relay, the publisher, the subscriptions, the operations and
+//! the audiences.
 
+use super::audience::Audiences;
 use super::context::EventContext;
 use super::operations::Operations;
 use super::publisher::Publisher;
@@ -27,6 +29,7 @@ pub struct Streams {
     publisher: Publisher,
     subscriptions: Subscriptions,
     operations: Operations,
+    audiences: Audiences,
     own: Vec<Message>,
     tick: Moment,
 }
@@ -44,6 +47,7 @@ impl Streams {
             publisher: Publisher::default(),
             subscriptions: Subscriptions::default(),
             operations: Operations::default(),
+            audiences: Audiences::default(),
             own: Vec::new(),
             tick: now.plus_ms(IDLE_TICK_MS),
         }
@@ -59,6 +63,12 @@ impl Streams {
     #[must_use]
     pub fn subscriptions(&self) -> usize {
         self.subscriptions.len()
+    }
+
+    /// Returns the number of this node's sessions that attend a room.
+    #[must_use]
+    pub fn attending(&self) -> usize {
+        self.audiences.attending()
     }
 
     /// Returns when [`Event::Timer`] is due.
@@ -89,6 +99,9 @@ impl Streams {
         if let Event::ViewChanged(view) = &event {
             self.view = Arc::clone(view);
             self.view_changed = now;
+        }
+        if let Event::ViewAdjusted(view) = &event {
+            self.view = Arc::clone(view);
         }
         if let Event::Timer = event {
             if now < self.tick {
@@ -121,6 +134,7 @@ impl Streams {
             publisher: &mut self.publisher,
             subscriptions: &mut self.subscriptions,
             operations: &mut self.operations,
+            audiences: &mut self.audiences,
         };
         act(&mut parts, &mut turn);
     }
@@ -131,6 +145,7 @@ struct Parts<'a> {
     publisher: &'a mut Publisher,
     subscriptions: &'a mut Subscriptions,
     operations: &'a mut Operations,
+    audiences: &'a mut Audiences,
 }
 
 impl Parts<'_> {
@@ -168,6 +183,7 @@ impl Parts<'_> {
                 self.publisher.closed(session);
                 self.operations.closed(session);
                 self.subscriptions.closed(session, turn);
+                self.audiences.closed(session, turn);
             }
             Event::Received { from, message } => self.message(&from, message, turn),
             Event::Unreached(node) => {
@@ -180,12 +196,16 @@ impl Parts<'_> {
                 self.subscriptions.view_changed(turn);
                 self.operations.view_changed(turn);
                 self.publisher.view_changed(turn);
+                self.audiences.view_changed(turn);
             }
+            Event::ViewAdjusted(_) => self.audiences.view_changed(turn),
+            Event::Audience(event) => self.audiences.event(event, turn),
             Event::Timer => {
                 self.relay.sweep(turn);
                 self.subscriptions.timer(turn);
                 self.operations.timer(self.subscriptions, turn);
                 self.publisher.timer(turn);
+                self.audiences.timer(turn);
             }
         }
     }
@@ -232,6 +252,7 @@ impl Parts<'_> {
             }
             Message::Gone(rooms) => self.subscriptions.ended(from, &rooms, turn),
             Message::Put(state) => self.relay.put(state, turn),
+            Message::Audience(message) => self.audiences.message(from, message, turn),
         }
     }
 }

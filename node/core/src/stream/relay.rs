@@ -1,19 +1,18 @@
 //! The rooms that this node holds, as relay or as backup, and the nodes that have subscribers.
 
 use super::context::EventContext;
+use super::subscribers::Subscribers;
 use super::{Frame, Message, Operation, Outcome, RoomState, Verdict};
 use crate::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use crate::tenant::{KEY_SEPARATOR, is_below_share};
 use crate::time::Moment;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 /// How many times per idle period a room's other node is informed of pushes.
 const RENEWALS_PER_IDLE_TIME: u64 = 8;
 /// A node that only hears of pushes from the other node keeps a room longer, by the idle period divided by
 /// this.
 const HEARSAY_PART: u64 = 4;
-/// An announcement is valid for this many intervals.
-const ANNOUNCEMENT_INTERVALS: u64 = 3;
 /// How long a room is kept after it was handed over to other nodes.
 const HANDED_OVER_KEPT_MS: u64 = 5_000;
 /// Once the view has been stable for this long, a room that its two nodes do not know exists on no node.
@@ -32,9 +31,8 @@ pub(super) struct Relay {
     owned: HashMap<AccountId, usize>,
     /// The same for each tenant.
     of_tenants: HashMap<String, usize>,
-    /// The subscribed nodes of each room, with their expiry. It includes unknown rooms, because an
-    /// announcement may arrive before its room.
-    subscribers: HashMap<VirtualRoomId, BTreeMap<NodeName, Moment>>,
+    /// It includes unknown rooms, because an announcement may arrive before its room.
+    subscribers: Subscribers<VirtualRoomId, ()>,
     swept: Moment,
 }
 
@@ -110,7 +108,7 @@ impl Relay {
                 Outcome::Done
             }),
             Operation::Subscribe(_) if self.known(room).is_some() => {
-                self.believe(from, room, turn);
+                self.subscribers.add(room, from, (), turn);
                 Outcome::Done
             }
             Operation::Subscribe(_) => Outcome::NoSuchRoom,
@@ -204,8 +202,14 @@ impl Relay {
                 room.pushed = turn.now;
                 room.hearsay = false;
                 let tell = turn.now.since_ms(room.told) >= turn.config.idle_ms / RENEWALS_PER_IDLE_TIME;
-                let owner = room.owner.clone();
-                self.fan(&name, &owner, (session, number), frame, turn);
+                let message = Message::Fan {
+                    room: name.clone(),
+                    owner: room.owner.clone(),
+                    session,
+                    number,
+                    frame: frame.clone(),
+                };
+                self.subscribers.fan_out(&name, &message, turn);
                 if tell {
                     self.tell_owners(&name, turn);
                 }
@@ -221,31 +225,6 @@ impl Relay {
         turn.send(from, settled);
     }
 
-    fn fan(
-        &self,
-        room: &VirtualRoomId,
-        owner: &AccountId,
-        (session, number): (SessionId, u64),
-        frame: &Frame,
-        turn: &mut EventContext<'_>,
-    ) {
-        let Some(nodes) = self.subscribers.get(room) else {
-            return;
-        };
-        for (node, until) in nodes {
-            if *until > turn.now {
-                let message = Message::Fan {
-                    room: room.clone(),
-                    owner: owner.clone(),
-                    session,
-                    number,
-                    frame: frame.clone(),
-                };
-                turn.send(node, message);
-            }
-        }
-    }
-
     pub(super) fn announced(
         &mut self,
         from: &NodeName,
@@ -259,25 +238,14 @@ impl Relay {
             if subscribed && is_over {
                 ended.push(room);
             } else if subscribed {
-                self.believe(from, &room, turn);
-            } else if let Some(nodes) = self.subscribers.get_mut(&room) {
-                nodes.remove(from);
-                if nodes.is_empty() {
-                    self.subscribers.remove(&room);
-                }
+                self.subscribers.add(&room, from, (), turn);
+            } else {
+                self.subscribers.remove(&room, from);
             }
         }
         if !ended.is_empty() {
             turn.send(from, Message::Gone(ended));
         }
-    }
-
-    fn believe(&mut self, node: &NodeName, room: &VirtualRoomId, turn: &EventContext<'_>) {
-        let believed_ms = turn.config.announce_interval_ms * ANNOUNCEMENT_INTERVALS;
-        self.subscribers
-            .entry(room.clone())
-            .or_default()
-            .insert(node.clone(), turn.now.plus_ms(believed_ms));
     }
 
     /// Merges a room's state from another node.
@@ -286,10 +254,9 @@ impl Relay {
         // A node that has just started may receive rooms before its first view.
         let may_subscribe = |node: &&NodeName| turn.view.is_empty() || turn.view.may_have_sessions(node);
         for node in state.subscribers.iter().filter(may_subscribe) {
-            let known = self.subscribers.get(name).and_then(|nodes| nodes.get(node));
             // A node's own announcement takes precedence over a second-hand one.
-            if known.is_none() {
-                self.believe(node, name, turn);
+            if !self.subscribers.contains(name, node) {
+                self.subscribers.add(name, node, (), turn);
             }
         }
         let pushed = Moment(turn.now.0.saturating_sub(state.idle_ms));
@@ -348,7 +315,6 @@ impl Relay {
             return;
         };
         room.told = turn.now;
-        let nodes = self.subscribers.get(name);
         let state = RoomState {
             room: name.clone(),
             owner: room.owner.clone(),
@@ -356,7 +322,7 @@ impl Relay {
             version: room.version,
             removed: room.removed,
             idle_ms: turn.now.since_ms(room.pushed),
-            subscribers: nodes.map_or_else(Vec::new, |nodes| nodes.keys().cloned().collect()),
+            subscribers: self.subscribers.of(name).map(|(node, ())| node.clone()).collect(),
         };
         for owner in turn.owners(name) {
             if owner != *turn.name {
@@ -394,10 +360,7 @@ impl Relay {
             stays
         });
         self.of_tenants.retain(|_, count| *count > 0);
-        self.subscribers.retain(|_, nodes| {
-            nodes.retain(|_, until| *until > turn.now);
-            !nodes.is_empty()
-        });
+        self.subscribers.sweep(turn.now, |_| false);
     }
 
     fn tell_removals_again(&mut self, turn: &mut EventContext<'_>) {

@@ -88,6 +88,7 @@ impl Network {
                 }
                 Effect::Refused { session, .. } => self.refused.push(session),
                 Effect::Dropped(count) => self.dropped += count,
+                Effect::Audience(effect) => panic!("no session attends a room: {effect:?}"),
             }
         }
     }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ReplicatedWithdrawal;
 use crate::conversation::{
-    ConversationState, Mandates, Relation, Relations, Room, RoomMember, RoomSettings, Side, Standing,
+    Audience, ConversationState, DeclaredState, Mandates, Relation, Relations, Room, RoomMember,
+    RoomSettings, Side, Standing,
 };
 use crate::id::{AccountId, ConversationId, MessageKey, Mid, Seq};
 
@@ -50,8 +51,16 @@ impl RoomAccess {
     }
 
     /// Appoints no manager, and hands the room only to a founder who `is_member`, because the account may be
-    /// lost and its name taken by another person.
+    /// lost and its name taken by another person. It withdraws the room's audience, because the record has no
+    /// field to tell whether the commit did.
     pub fn repeat(&self, room: &mut Room, is_member: bool) {
+        let declared = room.declared_state();
+        if declared.audience != Audience::None {
+            *room = room.with_state(DeclaredState {
+                audience: Audience::None,
+                ..declared
+            });
+        }
         let leaders = room.leaders();
         room.private |= self.private;
         room.cancelled |= self.cancelled;
@@ -175,7 +184,9 @@ impl ConversationWithdrawal {
             .and_then(|before| before.room.as_ref())
             .zip(after.room.as_ref());
         let changed = rooms.filter(|(before, after)| before != after);
-        let access = changed.map(|(before, after)| (RoomAccess::of(before), RoomAccess::of(after)));
+        let changed = changed.filter(|(before, after)| {
+            RoomAccess::of(before) != RoomAccess::of(after) || after.audience() < before.audience()
+        });
         let member = |row: &RoomMember| {
             MemberAccess::changed(rows_before.iter().find(|old| old.account == row.account), row)
         };
@@ -190,7 +201,7 @@ impl ConversationWithdrawal {
             conversation,
             timestamp_ns: after.last_timestamp_ns,
             relations: parties.map(|parties| (after.relations, parties.map(AccountId::clone))),
-            room: access.and_then(|(before, after)| (before != after).then_some(after)),
+            room: changed.map(|(_, after)| RoomAccess::of(after)),
             members: rows.iter().filter_map(member).collect(),
             erased: Vec::new(),
             edited: Vec::new(),

@@ -3,8 +3,8 @@
 use super::{Allowed, Decider};
 use crate::conversation::room::Step;
 use crate::conversation::{
-    Annotations, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS, MAX_LISTED_REACTIONS,
-    MAX_REACTIONS, Operation, Refusal, RoomOperation, Submission,
+    Annotations, Audience, Entry, EntryKind, EventRef, KnownEntry, KnownEvent, MAX_EDITS,
+    MAX_LISTED_REACTIONS, MAX_REACTIONS, Operation, Refusal, RoomOperation, Submission,
 };
 use crate::id::{AccountId, Mid, Seq};
 
@@ -190,8 +190,13 @@ impl Decider<'_> {
     }
 
     fn is_visible(&self, account: &AccountId, seq: Seq) -> bool {
-        let room = self.state.room.as_ref();
-        room.is_none_or(|room| self.members.get(account).is_some_and(|row| room.shows(row, seq)))
+        let Some(room) = &self.state.room else {
+            return true;
+        };
+        match self.members.get(account) {
+            Some(row) => room.shows(row, seq),
+            None => room.audience() != Audience::None,
+        }
     }
 
     /// Returns a message's annotations, including the changes of this batch.

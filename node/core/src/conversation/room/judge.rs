@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    Declaration, MAX_MANAGERS, MAX_PROFILE_BYTES, Mandates, QuietRuns, Rank, Room, RoomBody, RoomChange,
-    RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings, Standing,
+    Audience, Declaration, MAX_MANAGERS, MAX_PROFILE_BYTES, Mandates, QuietRuns, Rank, Room, RoomBody,
+    RoomChange, RoomConfiguration, RoomCreation, RoomMember, RoomMove, RoomMute, RoomOperation, RoomSettings,
+    Standing,
 };
 use crate::conversation::{EntryKind, Refusal, Submission};
 use crate::id::{AccountId, Seq};
@@ -75,10 +76,10 @@ pub(crate) fn judge(
     match operation {
         RoomOperation::Message if of.sender.is_reserved() => of.post_as_backend(),
         RoomOperation::Edit(_) if of.sender.is_reserved() => of.edit_as_backend(),
-        RoomOperation::Message => of.speak(EntryKind::RoomMessage),
-        RoomOperation::Application => of.speak(EntryKind::RoomApplication),
+        RoomOperation::Message => of.speak_or_watch(EntryKind::RoomMessage, submission.vouched),
+        RoomOperation::Application => of.speak_or_watch(EntryKind::RoomApplication, submission.vouched),
         RoomOperation::Edit(_) => of.speak(EntryKind::RoomEdit),
-        RoomOperation::React(_) => of.speak(EntryKind::RoomReaction),
+        RoomOperation::React(_) => of.speak_or_watch(EntryKind::RoomReaction, submission.vouched),
         RoomOperation::Revoke(_) => of.revoke(),
         RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
         RoomOperation::Mute => of.mute(submission),
@@ -392,8 +393,8 @@ impl Operation<'_> {
                 return Err(Refusal::NotAllowed);
             }
         }
-        // The mute of an account that has left can still be changed.
-        if !row.standing.is_member() && row.muted_until_ms == 0 {
+        // The mute of an account that has left can still be changed, and any account may be a watcher.
+        if !row.standing.is_member() && row.muted_until_ms == 0 && self.room.audience() == Audience::None {
             return Err(Refusal::NothingPending);
         }
         row.muted_until_ms = mute.until_ms.max(0);
@@ -410,15 +411,19 @@ impl Operation<'_> {
         if (change.makes_private || self.room.is_run_by_backend()) && *self.sender != AccountId::system() {
             return Err(Refusal::NotAllowed);
         }
+        let room = Room {
+            private: self.room.private || change.makes_private,
+            settings: self
+                .room
+                .settings
+                .changed_by(change, *self.sender == AccountId::system())?,
+            ..self.room.clone()
+        };
+        if room.hides_history_from_audience() {
+            return Err(Refusal::NotAllowed);
+        }
         Ok(Step {
-            room: Some(Room {
-                private: self.room.private || change.makes_private,
-                settings: self
-                    .room
-                    .settings
-                    .changed_by(change, *self.sender == AccountId::system())?,
-                ..self.room.clone()
-            }),
+            room: Some(room),
             ..Step::of(EntryKind::Unannounced)
         })
     }

@@ -137,12 +137,18 @@ impl Room {
     /// in that order.
     pub fn may_speak(&self, member: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
         if !member.standing.is_member() {
-            Err(Refusal::NotAMember)
-        } else if self.settings.closed {
+            return Err(Refusal::NotAMember);
+        }
+        self.check_restrictions(member, now_ms)
+    }
+
+    /// Checks what stops members and watchers alike from speaking.
+    pub(super) fn check_restrictions(&self, row: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
+        if self.settings.closed {
             Err(Refusal::RoomClosed)
-        } else if member.muted_until_ms > now_ms.max(0) {
+        } else if row.muted_until_ms > now_ms.max(0) {
             Err(Refusal::Muted)
-        } else if self.settings.announcement && self.rank(&member.account) == Rank::Plain {
+        } else if self.settings.announcement && self.rank(&row.account) == Rank::Plain {
             Err(Refusal::AnnouncementOnly)
         } else {
             Ok(())

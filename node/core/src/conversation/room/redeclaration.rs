@@ -11,7 +11,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{MAX_PROFILE_BYTES, Room, RoomBody, RoomChange, RoomConfiguration, RoomProfile};
+use super::{Audience, MAX_PROFILE_BYTES, Room, RoomBody, RoomChange, RoomConfiguration, RoomProfile};
 use crate::conversation::Refusal;
 use crate::feature::FeatureLevel;
 use crate::id::{AccountId, ContentHash};
@@ -19,6 +19,7 @@ use crate::id::{AccountId, ContentHash};
 const REVISION_KEY: &str = "tim.revision";
 const SLOW_MODE_KEY: &str = "tim.slowModeSeconds";
 const ARCHIVED_KEY: &str = "tim.archived";
+const AUDIENCE_KEY: &str = "tim.audience";
 const MEMBERS_KEY: &str = "tim.members";
 const MODERATORS_KEY: &str = "tim.moderators";
 
@@ -35,6 +36,8 @@ pub struct DeclaredState {
     pub slow_mode_seconds: u32,
     /// Whether the backend has archived the room.
     pub archived: bool,
+    /// [`Room::audience`] returns the one that is in effect.
+    pub audience: Audience,
     /// The claim of the last declaration that listed members.
     pub members_claim: Option<ContentHash>,
     /// The claim of the last declaration that listed moderators.
@@ -50,6 +53,7 @@ impl DeclaredState {
             revision: read(profile, REVISION_KEY),
             slow_mode_seconds: read(profile, SLOW_MODE_KEY).unwrap_or(0),
             archived: read(profile, ARCHIVED_KEY).unwrap_or(false),
+            audience: read(profile, AUDIENCE_KEY).unwrap_or_default(),
             members_claim: read(profile, MEMBERS_KEY),
             moderators_claim: read(profile, MODERATORS_KEY),
         }
@@ -65,9 +69,11 @@ impl DeclaredState {
             }
         }
         let seconds = Some(self.slow_mode_seconds).filter(|seconds| *seconds > 0);
+        let audience = Some(self.audience).filter(|audience| *audience != Audience::None);
         write(extra, REVISION_KEY, self.revision);
         write(extra, SLOW_MODE_KEY, seconds);
         write(extra, ARCHIVED_KEY, self.archived.then_some(true));
+        write(extra, AUDIENCE_KEY, audience);
         write(extra, MEMBERS_KEY, self.members_claim);
         write(extra, MODERATORS_KEY, self.moderators_claim);
     }
@@ -114,7 +120,7 @@ impl Room {
         *self == other.with_state(aligned)
     }
 
-    fn with_state(&self, state: DeclaredState) -> Self {
+    pub(crate) fn with_state(&self, state: DeclaredState) -> Self {
         let mut room = self.clone();
         if let Some(extra) = room.profile.extra.as_mut().filter(|_| self.is_run_by_backend()) {
             state.write_to(extra);
@@ -139,6 +145,8 @@ pub struct Redeclaration {
     pub slow_mode_seconds: Option<u32>,
     /// See [`DeclaredState::archived`].
     pub archived: Option<bool>,
+    /// See [`DeclaredState::audience`].
+    pub audience: Option<Audience>,
     /// See [`DeclaredState::members_claim`].
     pub members_claim: Option<ContentHash>,
     /// See [`DeclaredState::moderators_claim`].
@@ -189,6 +197,7 @@ impl Redeclaration {
             revision: self.revision.or(old.revision),
             slow_mode_seconds: self.slow_mode_seconds.unwrap_or(old.slow_mode_seconds),
             archived: self.archived.unwrap_or(old.archived),
+            audience: self.audience.unwrap_or(old.audience),
             members_claim: self.members_claim.or(old.members_claim),
             moderators_claim: self.moderators_claim.or(old.moderators_claim),
         };

@@ -32,6 +32,8 @@ struct World {
     key_epoch: Option<u64>,
     /// The claim that submissions carry.
     claim: Option<ContentHash>,
+    /// Whether their node vouches for them.
+    vouched: bool,
 }
 
 fn room_id() -> RoomId {
@@ -94,7 +96,7 @@ impl World {
                 body.get(place).copied().unwrap_or_default()
             })),
             attempt: 1,
-            vouched: false,
+            vouched: self.vouched,
             key_epoch: self.key_epoch,
             body,
             replicated: None,

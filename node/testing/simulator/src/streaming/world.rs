@@ -279,7 +279,7 @@ impl World {
                 let refused = format!("a push of {session} was refused");
                 self.checker.violate(self.now, refused);
             }
-            Effect::Dropped(_) => {}
+            Effect::Dropped(_) | Effect::Audience(_) => {}
         }
     }
 

@@ -1,5 +1,6 @@
 //! Seeded simulations, with and without planted bugs.
 
+mod audience;
 mod datacenters;
 mod disks;
 mod federation;

@@ -21,6 +21,17 @@ impl Operation<'_> {
         Ok(Step::of(EntryKind::RoomRevoke))
     }
 
+    /// Also allows a watcher. Its node vouches that it attends the room, and has put the room into its
+    /// conversation list, where the account's erasure finds it.
+    pub(super) fn speak_or_watch(&self, kind: EntryKind, is_vouched: bool) -> Result<Step, Refusal> {
+        if !is_vouched || self.is_member(self.sender) {
+            return self.speak(kind);
+        }
+        let now_ms = self.found.now_ns / 1_000_000;
+        self.room.may_speak_as_watcher(&self.row(self.sender), now_ms)?;
+        Ok(Step::of(kind))
+    }
+
     /// Refuses a change of members that belongs to a superseded declaration.
     pub(super) fn holds_members_claim(&self, claim: Option<ContentHash>) -> Result<(), Refusal> {
         if claim.is_some() && claim != self.room.declared_state().members_claim {
@@ -32,6 +43,9 @@ impl Operation<'_> {
     fn redeclare(&self, given: &Redeclaration) -> Result<Step, Refusal> {
         let room = given.apply(self.room)?;
         if !self.room.is_run_by_backend() || (given.is_quiet && !room.looks_like(self.room)) {
+            return Err(Refusal::NotAllowed);
+        }
+        if room.hides_history_from_audience() {
             return Err(Refusal::NotAllowed);
         }
         Ok(Step {

@@ -3,6 +3,7 @@
 use super::mirror::SYSTEM;
 use super::*;
 use crate::tenant::Tenant;
+use crate::withdrawal::ConversationWithdrawal;
 
 impl World {
     /// Returns a declared room of the moderator `m` and the plain member `p`.
@@ -102,4 +103,79 @@ fn closing_and_removal_end_revoking() {
     });
     assert_eq!(world.ask("p", "p", revoke), Err(Refusal::RoomClosed));
     world.done("p", "p", RoomOperation::Delete(said));
+}
+
+fn with_audience(audience: Audience) -> Redeclaration {
+    Redeclaration {
+        audience: Some(audience),
+        ..Redeclaration::default()
+    }
+}
+
+#[test]
+fn watcher_sends_and_reacts_without_a_row_until_it_is_muted_or_banned() {
+    let mut world = World::declared();
+    let said = Mid(world.done("p", "p", RoomOperation::Message).seq.0);
+    world.vouched = true;
+    for audience in [Audience::Readers, Audience::None] {
+        world.redeclare(&with_audience(audience));
+        assert_eq!(
+            world.ask("w", "w", RoomOperation::Message),
+            Err(Refusal::NotAMember)
+        );
+    }
+    world.redeclare(&with_audience(Audience::Writers));
+    let own = Mid(world.done("w", "w", RoomOperation::Message).seq.0);
+    world.done("w", "w", RoomOperation::React(said));
+    assert!(!world.members.contains_key(&account("w")));
+    for change in [RoomOperation::Edit(own), RoomOperation::Revoke(own)] {
+        assert_eq!(world.ask("w", "w", change), Err(Refusal::NotAMember));
+    }
+    world.done("m", "m", RoomOperation::Revoke(own));
+
+    let mute = RoomMute { until_ms: i64::MAX };
+    world.run("m", "w", RoomOperation::Mute, mute.to_body()).unwrap();
+    assert_eq!(world.ask("w", "w", RoomOperation::Message), Err(Refusal::Muted));
+    world.done("m", "x", RoomOperation::Ban);
+    assert_eq!(
+        world.ask("x", "x", RoomOperation::Message),
+        Err(Refusal::NotAMember)
+    );
+    world.vouched = false;
+    assert_eq!(
+        world.ask("y", "y", RoomOperation::Message),
+        Err(Refusal::NotAMember)
+    );
+}
+
+#[test]
+fn audience_and_hidden_history_exclude_each_other() {
+    let hiding = RoomConfiguration {
+        history_hidden: Some(true),
+        ..RoomConfiguration::default()
+    };
+    let hide = (RoomOperation::Configure, hiding.to_body());
+    let admit = (RoomOperation::Modify, with_audience(Audience::Readers).to_body());
+    for [first, second] in [[hide.clone(), admit.clone()], [admit, hide]] {
+        let mut world = World::declared();
+        world.run(SYSTEM, SYSTEM, first.0, first.1).unwrap();
+        assert_eq!(
+            world.run(SYSTEM, SYSTEM, second.0, second.1),
+            Err(Refusal::NotAllowed)
+        );
+    }
+}
+
+#[test]
+fn withdrawal_of_the_audience_outlives_a_rewind() {
+    let mut world = World::declared();
+    world.redeclare(&with_audience(Audience::Readers));
+    let before = world.state.clone();
+    world.redeclare(&with_audience(Audience::None));
+    let place = (room_conversation(&room_id()), None);
+    let logged = ConversationWithdrawal::between(place, (Some(&before), &[]), (&world.state, &[]));
+    let mut rewound = Room::clone(&before.room.unwrap());
+    logged.room.unwrap().repeat(&mut rewound, false);
+    assert_eq!(rewound.audience(), Audience::None);
+    assert!(rewound.is_run_by_backend());
 }
