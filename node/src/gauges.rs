@@ -102,6 +102,10 @@ pub(crate) fn register(node: &Arc<Layers>) {
         &names::STREAM_SUBSCRIPTION_COUNT,
         of(|node| plain(node.streams.figures.subscriptions.load(Ordering::Relaxed))),
     );
+    observe_u64(
+        &names::AUDIENCE_SESSION_COUNT,
+        of(|node| plain(node.streams.figures.attending.load(Ordering::Relaxed))),
+    );
     observe_u64(&names::WEBHOOK_LAG, of(|node| plain(node.webhooks.lag_seconds())));
     observe_u64(&names::RETENTION_ENDED, of(retention_scans));
     observe_u64(&names::JOB_AGE, of(job_ages));

@@ -62,7 +62,7 @@ fn view_of(node: &Layers, members: &Members) {
     node.engine.post(Input::View(Arc::clone(&view)));
     if before.hash() == view.hash() {
         // The presence shards have not moved, so no session has to register again.
-        return;
+        return node.streams.view_adjusted(view);
     }
     node.streams.view_changed(view);
 }

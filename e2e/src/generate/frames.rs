@@ -6,10 +6,10 @@ use tim_client::wire::extension::mailbox::{
     TimMailbox, TimMailboxEntry, TimMailboxInfo, TimMailboxRequest, TimMailboxTokens,
 };
 use tim_client::wire::extension::{
-    self, TimAttachment, TimConversation, TimDevice, TimDirectory, TimEvent, TimFetch, TimGrant,
-    TimHistoryItem, TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox, TimKeyRecord, TimLimits,
-    TimLinkPreview, TimMention, TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent, TimPerson, TimPush,
-    TimReaction, TimReactionCount, TimReceipt, TimRequest, TimResponse, TimSessionName,
+    self, TimAttachment, TimAttendedRoom, TimAuthor, TimConversation, TimDevice, TimDirectory, TimEvent,
+    TimFetch, TimGrant, TimHistoryItem, TimHost, TimIce, TimIceServer, TimInvitation, TimKeyBox,
+    TimKeyRecord, TimLimits, TimLinkPreview, TimMention, TimNetwork, TimOpenRoom, TimOutbox, TimOutboxEvent,
+    TimPerson, TimPush, TimReaction, TimReactionCount, TimReceipt, TimRequest, TimResponse, TimSessionName,
 };
 use tim_client::wire::frame::{client_frame, confirmation_frame, server_frame};
 use tim_client::wire::{
@@ -370,6 +370,16 @@ const STRUCTS: &[(&str, &str, &[Field])] = &[
         "TimMention",
         "A mention that the caller has not seen.",
         TimMention::FIELDS,
+    ),
+    (
+        "TimAttendedRoom",
+        "A room that the session attends.",
+        TimAttendedRoom::FIELDS,
+    ),
+    (
+        "TimAuthor",
+        "The profile of an author in such a room.",
+        TimAuthor::FIELDS,
     ),
     ("TimKeyRecord", "An account's public keys.", TimKeyRecord::FIELDS),
     (

@@ -49,6 +49,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
         sessions: Arc::clone(&node.sessions),
         databases: Arc::clone(&node.databases),
         peers: Arc::clone(&node.peers),
+        streams: node.streams.clone(),
         departures: node.presence_notifier.clone(),
         metrics: Arc::clone(&node.metrics),
         limits: node.config.limits.clone(),
@@ -65,6 +66,7 @@ pub(super) fn run_tasks(node: &Arc<Layers>, running: Running, supervisor: &mut S
         name: node.name.clone(),
         view: node.view.load_full(),
         sessions: Arc::clone(&node.sessions),
+        databases: Arc::clone(&node.databases),
         metrics: Arc::clone(&node.metrics),
         config: streams::config(&node.config),
     };

@@ -11,7 +11,7 @@ use tim_proto::peer::v1 as peer;
 /// The trace contexts of the messages that have one.
 pub type Traces = Vec<(MessageKey, peer::TraceContext)>;
 
-fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
+pub(crate) fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
     let traced = traces
         .iter()
         .find(|(key, _)| *key == entry.key)
@@ -31,7 +31,7 @@ fn to_entry(entry: &Entry, traces: &Traces) -> peer::DeliverEntry {
     }
 }
 
-fn entry(entry: &peer::DeliverEntry) -> Option<Entry> {
+pub(crate) fn entry(entry: &peer::DeliverEntry) -> Option<Entry> {
     Some(Entry {
         seq: Seq(entry.seq),
         mid: entry.mid.map(Mid),

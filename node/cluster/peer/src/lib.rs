@@ -6,6 +6,7 @@
 
 #![allow(missing_docs, reason = "internal crate")]
 
+mod audiences;
 pub mod coordinates;
 pub mod deliveries;
 pub mod envelope;

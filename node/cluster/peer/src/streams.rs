@@ -1,5 +1,6 @@
 //! Encodes the messages of live streams: operations, pushes, announcements and room state.
 
+use crate::audiences;
 use tim_core::id::{AccountId, NodeName, SessionId, VirtualRoomId};
 use tim_core::stream::{Form, Frame, Message, Operation, Outcome, RoomState, Verdict};
 use tim_proto::peer::v1 as peer;
@@ -219,6 +220,7 @@ pub fn item(message: Message) -> Option<peer::StreamItem> {
             rooms: rooms.into_iter().map(to_text).collect(),
         }),
         Message::Put(state) => Item::Put(to_state(state)),
+        Message::Audience(message) => audiences::item(message),
     };
     Some(peer::StreamItem { item: Some(item) })
 }
@@ -256,6 +258,9 @@ pub fn message(item: peer::StreamItem) -> Option<Message> {
             rooms.collect::<Option<_>>().map(Message::Gone)
         }
         Item::Put(message) => state(&message).map(Message::Put),
+        Item::AudienceAnnounce(announce) => audiences::announcement(&announce).map(Message::Audience),
+        Item::AudienceNoted(noted) => audiences::noted(&noted).map(Message::Audience),
+        Item::AudienceCommit(commit) => audiences::commit(&commit).map(Message::Audience),
     }
 }
 

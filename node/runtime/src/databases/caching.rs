@@ -3,8 +3,9 @@
 use super::Databases;
 use crate::change_feed::Changes;
 use std::time::Duration;
-use tim_core::id::DatabaseName;
-use tim_core::journal::CacheVersion;
+use tim_core::id::{ConversationId, DatabaseName};
+use tim_core::journal::{CacheVersion, Kind};
+use tim_core::placement;
 
 /// Expedited requests also wait for a batch to gather.
 const GATHER_MAX: Duration = Duration::from_millis(25);
@@ -25,6 +26,12 @@ impl Databases {
     /// Returns the changes for a request that fills caches, but reads no journal to use them.
     pub fn unread_changes(&self) -> Changes<'_> {
         self.changes_before(self.cache_version())
+    }
+
+    /// Returns whether a conversation is unchanged since `since`, as far as its journal has been read.
+    pub(crate) fn seems_unchanged(&self, conversation: &ConversationId, since: CacheVersion) -> bool {
+        let key = placement::hash(&conversation.0);
+        self.changes_before(since).has_changed(Kind::Activity, key, since) == Some(false)
     }
 
     /// Returns the databases that hold any of these IDs.

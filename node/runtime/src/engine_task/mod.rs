@@ -15,6 +15,7 @@ use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::redis_presence::RedisPresence;
 use crate::session::SessionTable;
+use crate::streams::Streams;
 use crate::{clock, random};
 use std::sync::Arc;
 use tim_core::cursor_sets::CursorSets;
@@ -34,6 +35,8 @@ pub struct Parts {
     pub sessions: Arc<SessionTable>,
     pub databases: Arc<Databases>,
     pub peers: Arc<Peers>,
+    /// Passes the commits of rooms to their audiences.
+    pub streams: Streams,
     /// Is notified when accounts go offline or return.
     pub departures: Arc<dyn Departures>,
     pub metrics: Arc<Metrics>,

@@ -273,7 +273,10 @@ impl Worker {
         let for_shard = ForShard::begin();
         tokio::spawn(async move {
             let begun = Instant::now();
+            let attended = parts.streams.attended_among(&batches);
             let (result, cause) = parts.databases.run_batch(&database, batches).await;
+            // Before the home learns the result, so that its next commit cannot overtake this one.
+            parts.streams.committed(&attended, &result);
             let measured = (begun.elapsed(), spans.context());
             record_batch(&parts.metrics, &database, messages, measured, &result);
             spans.end(cause);

@@ -3,6 +3,7 @@
 //!
 //! A session runs in its connection's task. Posting never waits.
 
+mod audience;
 mod dispatch;
 mod held_reads;
 mod hint;
@@ -17,6 +18,8 @@ mod table;
 mod typing;
 mod watch;
 
+pub(crate) use audience::Authors;
+pub use audience::{AttendedRoom, AudienceFrame, AudienceInput, Origin};
 pub use dispatch::Requester;
 pub use hint::Hint;
 pub use local_accounts::{LocalAccounts, SharedMeter, part_of};
@@ -71,6 +74,8 @@ pub enum Input {
     Flush,
     /// A frame of a virtual room that the session subscribes to.
     Stream { frame: Arc<StreamFrame>, form: Form },
+    /// A change in a room that the session attends.
+    Audience(AudienceInput),
     /// The session may not push to this virtual room, or the room does not exist.
     PushRefused(VirtualRoomId),
     /// Pause deliveries, and reply once nothing is outstanding.

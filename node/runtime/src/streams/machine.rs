@@ -1,7 +1,9 @@
-//! The task that drives the state machine of virtual rooms.
+//! The task that drives the state machine of virtual rooms and audiences.
 
+use super::audiences::Audiences;
 use super::key::room_id;
 use super::{Input, Inputs, StreamStats, Streams};
+use crate::databases::Databases;
 use crate::metrics::Metrics;
 use crate::session::{Input as SessionInput, SessionTable, StreamFrame};
 use std::collections::HashMap;
@@ -10,7 +12,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tim_config::NodeConfig;
 use tim_core::id::NodeName;
-use tim_core::stream::{self, Config, Effect, Event, Outcome};
+use tim_core::stream::{self, Config, Effect, Event, Outcome, audience};
 use tim_core::view::View;
 use tokio::sync::oneshot;
 
@@ -25,6 +27,7 @@ pub struct Parts {
     pub name: NodeName,
     pub view: Arc<View>,
     pub sessions: Arc<SessionTable>,
+    pub databases: Arc<Databases>,
     pub metrics: Arc<Metrics>,
     pub config: Config,
 }
@@ -54,6 +57,7 @@ pub async fn run(streams: Streams, parts: Parts, inputs: Inputs) {
     let now = crate::clock::now();
     let mut task = Task {
         machine: stream::Streams::new(parts.config, parts.name, parts.view, now),
+        audiences: Audiences::new(streams.clone(), parts.databases, Arc::clone(&parts.sessions)),
         sessions: parts.sessions,
         metrics: parts.metrics,
         replies: HashMap::new(),
@@ -84,6 +88,7 @@ pub async fn run(streams: Streams, parts: Parts, inputs: Inputs) {
 struct Task {
     streams: Streams,
     machine: stream::Streams,
+    audiences: Audiences,
     sessions: Arc<SessionTable>,
     metrics: Arc<Metrics>,
     replies: HashMap<u64, oneshot::Sender<Outcome>>,
@@ -95,9 +100,10 @@ impl Task {
         self.streams.waiting.give_back(input.content_bytes());
         match input {
             Input::Event(event) => {
-                if let Event::SessionClosed(_) = event {
+                if let Event::SessionClosed(session) = event {
                     // The callers of a closed session have gone too.
                     self.replies.retain(|_, reply| !reply.is_closed());
+                    self.audiences.replies.remove(&session);
                 }
                 self.event(event);
             }
@@ -115,6 +121,19 @@ impl Task {
                     room,
                     operation,
                 });
+            }
+            Input::Attend {
+                session,
+                room,
+                account,
+                reply,
+            } => {
+                self.audiences.replies.insert(session, reply);
+                self.event(Event::Audience(audience::Event::Attend {
+                    session,
+                    room,
+                    account,
+                }));
             }
         }
     }
@@ -159,12 +178,18 @@ impl Task {
                     .post(session, SessionInput::PushRefused(room_id(room)));
             }
             Effect::Dropped(count) => self.metrics.frames_dropped.add(count, &[]),
+            Effect::Audience(effect) => self.audiences.perform(effect),
         }
     }
 
     fn show(&self) {
-        let StreamStats { rooms, subscriptions } = &*self.streams.figures;
+        let StreamStats {
+            rooms,
+            subscriptions,
+            attending,
+        } = &*self.streams.figures;
         rooms.store(self.machine.rooms() as u64, Ordering::Relaxed);
         subscriptions.store(self.machine.subscriptions() as u64, Ordering::Relaxed);
+        attending.store(self.machine.attending() as u64, Ordering::Relaxed);
     }
 }

@@ -1,25 +1,29 @@
-//! Live streams: runs the state machine of virtual rooms in its own task.
+//! Live streams: runs the state machine of virtual rooms and audiences in its own task.
 //!
 //! It is separate from the engine, so that a room with many subscribers delays no message. Content that is
 //! queued for the task or for another node is limited in bytes, and the excess is dropped and counted. All
 //! other inputs are small, bounded by the number of sessions and rooms, and never dropped.
 
+mod audiences;
 mod key;
 mod machine;
 mod send_queues;
 mod service;
 
+pub use audiences::Attending;
 pub use key::room_key;
 pub use machine::{Parts, config, run};
 pub use service::service;
 
 use crate::backlog::Backlog;
+use parking_lot::RwLock;
 use send_queues::SendQueues;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use tim_cluster::links::Links;
-use tim_core::id::{AccountId, NodeName, SessionId, VirtualRoomId};
-use tim_core::stream::{Event, FRAME_OVERHEAD_BYTES, Frame, Message, Operation, Outcome};
+use tim_core::id::{AccountId, ConversationId, NodeName, RoomId, SessionId, VirtualRoomId};
+use tim_core::stream::{Event, FRAME_OVERHEAD_BYTES, Frame, Message, Operation, Outcome, audience};
 use tim_core::view::View;
 use tokio::sync::{mpsc, oneshot};
 
@@ -36,6 +40,12 @@ enum Input {
         operation: Operation,
         reply: oneshot::Sender<Outcome>,
     },
+    Attend {
+        session: SessionId,
+        room: RoomId,
+        account: Option<AccountId>,
+        reply: audiences::Reply,
+    },
 }
 
 impl Input {
@@ -43,6 +53,7 @@ impl Input {
         match self {
             Self::Event(Event::Pushed { frame, .. }) => frame.body.len() + FRAME_OVERHEAD_BYTES,
             Self::Event(Event::Received { message, .. }) => message.content_bytes(),
+            Self::Event(Event::Audience(audience::Event::Committed(commit))) => commit.content_bytes(),
             _ => 0,
         }
     }
@@ -53,6 +64,7 @@ impl Input {
 pub struct StreamStats {
     pub rooms: AtomicU64,
     pub subscriptions: AtomicU64,
+    pub attending: AtomicU64,
 }
 
 /// A handle that posts inputs to the streams' task.
@@ -61,6 +73,8 @@ pub struct Streams {
     inputs: mpsc::UnboundedSender<Input>,
     waiting: Arc<Backlog>,
     send_queues: Arc<SendQueues>,
+    /// The number of sessions that attend each room, on all nodes.
+    viewers: Arc<RwLock<HashMap<ConversationId, u32>>>,
     pub figures: Arc<StreamStats>,
 }
 
@@ -76,6 +90,7 @@ pub fn channel(links: Links, limits: &tim_config::Limits) -> (Streams, Inputs) {
         send_queues: Arc::new(SendQueues::new(links, inputs.clone(), bytes_max)),
         inputs,
         waiting: Arc::new(Backlog::new(bytes_max)),
+        viewers: Arc::default(),
         figures: Arc::default(),
     };
     (streams, Inputs(receiver))
@@ -121,6 +136,11 @@ impl Streams {
 
     pub fn view_changed(&self, view: Arc<View>) {
         self.post(Input::Event(Event::ViewChanged(view)));
+    }
+
+    /// Reports a view that has the same serving nodes.
+    pub fn view_adjusted(&self, view: Arc<View>) {
+        self.post(Input::Event(Event::ViewAdjusted(view)));
     }
 
     /// Queues a message from another node. Returns whether there was room.

@@ -693,6 +693,56 @@ causes! {
         severity: Stays,
     }
 
+    NOT_FOR_GUESTS = "TIM-P245" {
+        name: "not_for_guests",
+        reason: "NotForGuests",
+        what: "A guest cannot make this request.",
+        why: "A token with a guest claim can only attend and read the rooms that it names.",
+        meaning: "Nothing changed.",
+        remedy: "name the room in the token's guest claim, or log in with an account",
+        severity: Stays,
+    }
+
+    NO_AUDIENCE = "TIM-P246" {
+        name: "no_audience",
+        reason: "NoAudience",
+        what: "No room with this ID or name has an audience.",
+        why: "The room does not exist in the caller's domain, or its declaration sets no audience. A cluster with several data centres has none.",
+        meaning: "The session does not attend the room.",
+        remedy: "have the backend declare the room with an audience",
+        severity: Stays,
+    }
+
+    BANNED_FROM_AUDIENCE = "TIM-P247" {
+        name: "banned_from_audience",
+        reason: "BannedFromAudience",
+        what: "The account is banned from the room.",
+        why: "A moderator or the backend has banned it.",
+        meaning: "The session does not attend the room.",
+        remedy: "ask the backend to lift the ban",
+        severity: Stays,
+    }
+
+    NOT_ATTENDING = "TIM-P248" {
+        name: "not_attending",
+        reason: "NotAttending",
+        what: "The session does not attend the room.",
+        why: "It has not sent attend on this connection, or its attendance has ended.",
+        meaning: "Nothing was read.",
+        remedy: "send attend first",
+        severity: Stays,
+    }
+
+    TOO_MANY_ATTENDED = "TIM-P249" {
+        name: "too_many_attended",
+        reason: "TooManyAttended",
+        what: "The session attends too many rooms.",
+        why: "It has reached limits.subscriptions_per_session_max.",
+        meaning: "It still attends its other rooms.",
+        remedy: "send stopAttending for another room",
+        severity: Stays,
+    }
+
     DEVICE_REMOVED = "TIM-P260" {
         name: "device_removed",
         reason: "DeviceRemoved",

@@ -121,7 +121,7 @@ pub struct Limits {
     /// Maximum virtual rooms per owner on one node. Creating more fails with 5104. Rooms are distributed
     /// across nodes, so an owner's cluster-wide total can be higher.
     pub virtual_rooms_per_owner_max: u32,
-    /// Maximum virtual room subscriptions per session.
+    /// Maximum virtual room subscriptions per session. A session can attend as many rooms.
     pub subscriptions_per_session_max: u32,
     /// Per-session queue limit for live streams, big data and other non-persistent frames, in bytes. At the
     /// limit, the oldest frames are dropped. File transfers use this queue, so a larger file can lose chunks

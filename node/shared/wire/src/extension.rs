@@ -3,6 +3,7 @@
 //! The number is not a [`Command`](crate::Command), which lists the commands of upstream tim. A client
 //! receives this command only as a result of its own request, or after it has set [`login::EXTENSIONS`].
 
+pub mod audience;
 mod directory;
 mod encryption;
 mod fetch;
@@ -16,6 +17,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use crate::{Encoding, WireStruct as _};
 
+pub use audience::{TimAttendedRoom, TimAuthor};
 pub use directory::{TimDirectory, TimOpenRoom, TimPerson};
 pub use encryption::{TimGrant, TimKeyBox, TimKeyRecord, TimSessionName};
 pub use fetch::TimFetch;

@@ -43,7 +43,8 @@ wire_struct! {
         optional 12 "closed" closed: bool,
         /// `configureRoom`: whether members see only the messages sent since they joined.
         optional 13 "historyHidden" history_hidden: bool,
-        /// `upload`: the file name. `findAccount`: the login name.
+        /// `upload`: the file name. `findAccount`: the login name. `attend`: the backend's name for the room,
+        /// in place of `room`.
         optional 14 "name" name: String,
         /// `upload`: the media type.
         optional 15 "mediaType" media_type: String,
@@ -52,7 +53,7 @@ wire_struct! {
         /// `removeDevice`: the device ID.
         optional 17 "device" device: String,
         /// `records`: at most 256 accounts. `joinNetwork`: as many contacts, whose hosts restore
-        /// conversations. `watchPresence`: at most 100.
+        /// conversations. `watchPresence`, `authors`: at most 100.
         optional 18 "accounts" accounts: Vec<String>,
         /// `putKeys`: the signed key record. `joinNetwork`, `leaveNetwork`: the signed host record.
         optional 19 "record" record: Bytes,
@@ -330,6 +331,12 @@ pub mod op {
         WATCH = "watch";
         /// Returns a page of the `reactions` to the message `mid`.
         REACTIONS = "reactions";
+        /// Subscribes this session to a `room` with an audience, and returns it as `attended`.
+        ATTEND = "attend";
+        /// Ends this session's subscription to a `room`.
+        STOP_ATTENDING = "stopAttending";
+        /// Returns the `authors` among `accounts` of a `room` that this session attends.
+        AUTHORS = "authors";
     }
 }
 

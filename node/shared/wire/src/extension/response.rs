@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::audience::{TimAttendedRoom, TimAuthor};
 use super::directory::{TimDirectory, TimOpenRoom, TimPerson};
 use super::mailbox::{TimMailbox, TimMailboxInfo, TimMailboxTokens};
 use super::network::{TimNetwork, TimOutbox};
@@ -105,6 +106,10 @@ wire_struct! {
         optional 71 "displaced" displaced: Vec<String>,
         /// `reactions`: the page.
         optional 90 "reactions" reactions: Vec<TimReaction>,
+        /// `attend`: the room.
+        optional 100 "attended" attended: TimAttendedRoom,
+        /// `authors`: the profiles.
+        optional 101 "authors" authors: Vec<TimAuthor>,
     }
 }
 
@@ -388,8 +393,8 @@ wire_struct! {
     /// A notification that is neither stored nor confirmed. A sync recovers what a lost one announced.
     #[derive(Debug)]
     pub struct TimEvent {
-        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `keys`, `mailbox`
-        /// or `rewind`.
+        /// `changed`, `read`, `typing`, `piece`, `discarded`, `stopped`, `pins`, `profile`, `keys`,
+        /// `mailbox`, `rewind`, `viewers`, `lagged` or `attendanceEnded`.
         required 1 "kind" kind: String,
         /// The other account of a direct conversation, from the receiver's point of view.
         optional 2 "peer" peer: String,
@@ -410,6 +415,10 @@ wire_struct! {
         /// `read`: several positions, in place of `account` and `mid`. Only after a login with
         /// `tim.batchedReads`.
         optional 10 "receipts" receipts: Vec<TimReceipt>,
+        /// `viewers`: the number of sessions that attend the room.
+        optional 20 "viewers" viewers: i32,
+        /// `attendanceEnded`: `withdrawn`, `banned` or `unavailable`.
+        optional 21 "reason" reason: String,
     }
 }
 
@@ -455,4 +464,10 @@ pub mod event {
     pub const MAILBOX: &str = "mailbox";
     /// A database has gone back in time. Messages may be lost, and their `mid` values are assigned again.
     pub const REWIND: &str = "rewind";
+    /// The number of sessions that attend a room has changed.
+    pub const VIEWERS: &str = "viewers";
+    /// This session may have missed something in a room that it attends, and must reload the newest page.
+    pub const LAGGED: &str = "lagged";
+    /// This session no longer attends a room.
+    pub const ATTENDANCE_ENDED: &str = "attendanceEnded";
 }

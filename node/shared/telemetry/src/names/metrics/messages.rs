@@ -109,6 +109,21 @@ metrics! {
         description: "virtual room frames delivered to this node's sessions",
     }
 
+    AUDIENCE_SESSION_COUNT: Gauge = "tim.audience.session.count" {
+        unit: "{session}",
+        description: "sessions on this node that attend a room",
+    }
+
+    AUDIENCE_MESSAGES_DELIVERED: Counter = "tim.audience.messages_delivered" {
+        unit: "{message}",
+        description: "messages, edits, reactions and revocations delivered to this node's watchers",
+    }
+
+    AUDIENCE_RELOADS: Counter = "tim.audience.reloads" {
+        unit: "{event}",
+        description: "times that a session was told to reload a room that it attends, because it was slow or its node missed a commit",
+    }
+
     PRESENCE_ENTRY_COUNT: Gauge = "tim.presence.entry.count" {
         unit: "{session}",
         description: "sessions in the presence shards of this node",
