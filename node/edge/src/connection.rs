@@ -6,6 +6,7 @@
 //! of messages awaits an outcome. Further input then stays in the socket. The messenger's queries run in the
 //! [`background`] instead.
 
+mod attendance;
 mod background;
 mod closing;
 mod commands;
@@ -20,12 +21,15 @@ mod typing;
 use crate::edge::Edge;
 use crate::outbox::Outbox;
 use crate::partial_frame::PartialFrame;
+use crate::payloads::Form;
 use crate::probe::Probe;
 use crate::request_share::RequestShare;
 use crate::session::{Batch, Live};
 use crate::unread::Unread;
+use attendance::Attendance;
 use background::Background;
 use bytes::Bytes;
+use commands::guest::{self, GuestSession};
 use commands::mailbox::{self, MailboxUse};
 pub(super) use frames::LOGIN_FRAME_BYTES_MAX;
 use frames::PartialBigData;
@@ -37,6 +41,7 @@ use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use tim_core::id::SessionId;
 use tim_core::time::{Moment, earliest};
 use tim_node_runtime::clock::{self, Now};
 use tim_node_runtime::listener::{Arrival, ClientStream, Flow, Permit, UnauthenticatedPermit};
@@ -115,6 +120,10 @@ pub(crate) struct Connection {
     writers: Option<Box<commands::Writers>>,
     /// Set by `mailboxInfo`, in place of a login.
     mailboxes: Option<Box<MailboxUse>>,
+    /// Set by a guest's login, in place of `live`.
+    guest: Option<Box<GuestSession>>,
+    /// The rooms that the session or the guest attends.
+    attended: Vec<Attendance>,
 }
 
 /// A temporary rejection, after which the client should reconnect.
@@ -138,7 +147,7 @@ enum Wake {
     Done(Continuation),
     /// A streamed message or a background request has its outcome.
     Finished(Continuation),
-    /// Mailboxes or a timer may have queued frames.
+    /// Mailboxes, an attended room or a timer may have queued frames.
     Queued,
     Unreadable(CloseReason),
     /// An unauthenticated client has exceeded the size limit for logins.
@@ -193,6 +202,8 @@ impl Connection {
             asking: RequestShare::default(),
             writers: None,
             mailboxes: None,
+            guest: None,
+            attended: Vec::new(),
             unread: Unread::default(),
             edge,
         }
@@ -267,9 +278,30 @@ impl Connection {
         self.mailboxes = Some(Box::new(mailboxes));
     }
 
+    /// Marks the connection as a guest's. It has no [`Live`], without which no command of an account runs.
+    fn admit_guest(&mut self, guest: GuestSession) {
+        self.unauthenticated = None;
+        let frame_bytes_max = self.edge.runtime.config.limits.frame_bytes_max as usize;
+        self.flow
+            .begin_frames(frame_bytes_max, guest::FRAME_BYTES_MAX as usize);
+        self.guest = Some(Box::new(guest));
+    }
+
+    /// Returns the ID of the session or the guest.
+    fn session_id(&self) -> Option<SessionId> {
+        let of_guest = self.guest.as_ref().map(|guest| guest.id);
+        self.live.as_ref().map(|live| live.id).or(of_guest)
+    }
+
+    /// Returns the encoding and the size limits of the session or the guest.
+    fn form(&self) -> Option<Form> {
+        let of_guest = self.guest.as_ref().map(|guest| guest.form);
+        self.live.as_ref().map(|live| live.form()).or(of_guest)
+    }
+
     /// Returns the encoding for responses: the login's, or that of the current frame before login.
     pub(crate) fn encoding(&self, frame: Encoding) -> Encoding {
-        self.live.as_ref().map_or(frame, |live| live.encoding)
+        self.form().map_or(frame, |form| form.encoding)
     }
 
     /// Returns the time of the current batch, which ends when the task looks for more work.
@@ -321,6 +353,9 @@ impl Connection {
         }
         if self.poll_outbound(context).is_ready() {
             return Poll::Ready(Wake::TooSlow);
+        }
+        if self.end_lag() {
+            return Poll::Ready(Wake::Queued);
         }
         let mut inputs = Vec::new();
         if self.mailbox.poll_take(context, &mut inputs).is_ready() {
@@ -382,11 +417,12 @@ impl Connection {
     /// Arms the timer wheel for this connection's next deadline.
     fn arm(&mut self) {
         let now = self.now().moment;
-        let deadline = match (&self.live, &self.turned_away) {
-            (Some(live), _) => live.deadline(&self.edge),
-            (None, Some(turned_away)) => turned_away.closes_at,
-            (None, None) if self.mailboxes.is_some() => MailboxUse::deadline(now),
-            (None, None) => self
+        let deadline = match (&self.live, &self.guest, &self.turned_away) {
+            (Some(live), ..) => live.deadline(&self.edge),
+            (None, Some(guest), _) => guest.deadline(&self.edge),
+            (None, None, Some(turned_away)) => turned_away.closes_at,
+            (None, None, None) if self.mailboxes.is_some() => MailboxUse::deadline(now),
+            (None, None, None) => self
                 .opened
                 .plus_ms(self.edge.runtime.config.sessions.login_timeout_millis),
         };

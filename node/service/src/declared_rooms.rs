@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tim_catalogue::administration::{AGAINST_THE_RULES, NO_SUCH_ACCOUNT};
 use tim_core::conversation::{
-    Declaration, MAX_MANAGERS, MAX_PROFILE_BYTES, Redeclaration, Refusal, Room, RoomBody as _, RoomChange,
-    RoomCreation, RoomOperation, RoomProfile, Standing,
+    Audience, Declaration, MAX_MANAGERS, MAX_PROFILE_BYTES, Redeclaration, Refusal, Room, RoomBody as _,
+    RoomChange, RoomCreation, RoomOperation, RoomProfile, Standing,
 };
 use tim_core::id::{AccountId, ContentHash, RoomId};
 use tim_core::tenant::Tenant;
@@ -56,6 +56,12 @@ pub struct DeclaredRoom {
 
 fn conflict(detail: &str) -> Error {
     Error::refused(ErrorCode::PermissionDenied, &AGAINST_THE_RULES, detail)
+}
+
+fn hidden_from_audience() -> Error {
+    conflict(
+        "a room with an audience cannot hide its history: set historyHidden to false, or audience to none",
+    )
 }
 
 fn needs_level(what: &str) -> Error {
@@ -110,6 +116,7 @@ impl Service {
         } else if wanted.has_newer_fields() {
             return Err(needs_level("declaring more than a room's members and details"));
         }
+        self.check_audience(&wanted.fields)?;
         if let Err(error) = self.check_lists(&id, tenant, &wanted, member_names).await {
             return self.superseded(&id, &wanted.fields).await?.ok_or(error);
         }
@@ -152,6 +159,21 @@ impl Service {
             change,
             members: applied,
         })
+    }
+
+    /// Refuses an audience before its declaration has created the room.
+    fn check_audience(&self, fields: &Redeclaration) -> Result<(), Error> {
+        if fields.audience.unwrap_or_default() == Audience::None {
+            Ok(())
+        } else if self.runtime.databases.store().topology().is_some() {
+            Err(conflict(
+                "an audience is not available with several data centres: list the viewers as members",
+            ))
+        } else if fields.settings.history_hidden == Some(true) {
+            Err(hidden_from_audience())
+        } else {
+            Ok(())
+        }
     }
 
     #[crate::boxed]
@@ -207,6 +229,9 @@ impl Service {
     async fn redeclare(&self, room: &Room, mut fields: Redeclaration) -> Result<bool, Error> {
         check_size(&fields.changed_profile(&room.profile))?;
         let after = fields.apply(room)?;
+        if after.hides_history_from_audience() {
+            return Err(hidden_from_audience());
+        }
         if after == *room {
             return Ok(false);
         }

@@ -153,6 +153,11 @@ impl Error {
         Self::refused(ErrorCode::PermissionDenied, &protocol::NOT_FOR_BOTS, detail)
     }
 
+    /// The error for anything that a guest may not do.
+    pub fn not_for_guests(detail: &str) -> Self {
+        Self::refused(ErrorCode::PermissionDenied, &protocol::NOT_FOR_GUESTS, detail)
+    }
+
     pub fn overloaded(detail: &str) -> Self {
         Self::Unavailable(&node::OVERLOADED, detail.to_owned())
     }

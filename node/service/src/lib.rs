@@ -11,6 +11,7 @@ mod access;
 pub mod account_index;
 pub mod accounts;
 pub mod attachments;
+mod audience_cache;
 pub mod bots;
 mod chat;
 mod command;

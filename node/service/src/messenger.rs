@@ -5,6 +5,7 @@
 
 mod accounts;
 pub mod attachments;
+mod audience;
 mod calls;
 mod conversations;
 mod devices;
@@ -31,4 +32,5 @@ mod typing;
 pub use crate::chat::{Chat, Visibility};
 pub use crate::content::allow_list::edit_for_others;
 pub use crate::content::edit::merge_edit;
+pub use audience::Attendee;
 pub use dispatch::{policies, policy};

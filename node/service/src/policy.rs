@@ -48,6 +48,8 @@ pub enum Route {
     Stream(StreamStep),
     /// On its session, as soon as its frame is read.
     Watch,
+    /// On the connection of a session or a guest, which knows the rooms that it attends.
+    Audience(AudienceOp),
     /// On a connection without a login, which it dedicates to mailboxes.
     MailboxInfo,
     /// On a mailbox connection.
@@ -60,6 +62,13 @@ pub enum StreamStep {
     Append,
     Finish,
     Abort,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AudienceOp {
+    Attend,
+    Stop,
+    Authors,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

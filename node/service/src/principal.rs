@@ -4,9 +4,9 @@ pub(crate) mod local_store;
 
 use local_store::LocalStore;
 use std::sync::Arc;
-use tim_core::id::{AccountId, DeviceClass, SessionId};
+use tim_core::id::{AccountId, DeviceClass, RoomId, SessionId};
 use tim_core::tenant::Tenant;
-use tim_node_runtime::session::{Sender, TypingRequest};
+use tim_node_runtime::session::{AttendedRoom, Sender, TypingRequest};
 use tim_wire::Tid;
 
 /// The `resource` of the logins of `tim bench`.
@@ -37,6 +37,8 @@ pub struct Principal {
     pub(crate) local_store: Option<LocalStore>,
     /// Set by a connection for its `typing` request, which later messages may overtake.
     pub typing: Option<Arc<TypingRequest>>,
+    /// Set by a connection for a message to a room that it attends without being a member.
+    pub watched: Option<Arc<AttendedRoom>>,
     tenant: Tenant,
     /// False for the system, and for an administrator without a tenant.
     pub(crate) is_confined: bool,
@@ -58,6 +60,7 @@ impl Principal {
             is_bot: false,
             local_store: None,
             typing: None,
+            watched: None,
             tenant: Tenant::default(),
             is_confined: true,
             is_streaming: false,
@@ -104,6 +107,11 @@ impl Principal {
     #[must_use]
     pub fn with_local_client(self, is_local: bool) -> Self {
         Self { is_local, ..self }
+    }
+
+    /// Returns a room if the principal is in its audience.
+    pub(crate) fn watching(&self, room: &RoomId) -> Option<&AttendedRoom> {
+        self.watched.as_deref().filter(|watched| watched.id == *room)
     }
 
     /// Marks the writer of a streamed message.

@@ -14,6 +14,7 @@ mod roster;
 pub(crate) mod submit;
 pub(crate) mod transient;
 mod unsolicited;
+mod watchers;
 
 use crate::access::AccessControl;
 use crate::accounts::Accounts;
@@ -43,6 +44,7 @@ pub struct SendPath {
     /// Shared with typing events.
     pub(crate) audiences: Arc<Audiences>,
     open_requests: OpenRequests,
+    listed_by_watchers: watchers::ListedRooms,
     relationship_rates: RelationshipRates,
 }
 
@@ -67,6 +69,7 @@ impl SendPath {
             send_hooks: SendHook::start_all(runtime),
             audiences: Arc::default(),
             open_requests: OpenRequests::default(),
+            listed_by_watchers: watchers::listed_rooms(),
             relationship_rates: RelationshipRates::default(),
         }
     }

@@ -4,6 +4,7 @@ use crate::access::AccessControl;
 use crate::account_index::AccountIndex;
 use crate::accounts::Accounts;
 use crate::attachments::Attachments;
+use crate::audience_cache::AudienceCache;
 use crate::content::edit::merge_stored_edit;
 use crate::content::mentions::mentioned_by;
 use crate::default_rooms::DefaultRooms;
@@ -48,6 +49,7 @@ pub struct Service {
     pub account_index: Arc<AccountIndex>,
     pub default_rooms: Arc<DefaultRooms>,
     pub history: History,
+    pub(crate) audience_cache: AudienceCache,
     pub lists: Arc<Lists>,
     pub search: Search,
     pub presence: Presence,
@@ -92,6 +94,7 @@ impl Service {
             account_index: Arc::new(AccountIndex::new(&runtime, &accounts, &access)),
             default_rooms: Arc::new(DefaultRooms::new(&runtime, &send_path)),
             history: History::new(&runtime, &accounts, &access),
+            audience_cache: AudienceCache::default(),
             search: Search::new(&runtime, &access, &lists),
             presence: Presence::new(&runtime, &accounts, &access, &addresses, &send_path),
             events: Events::new(&runtime, &access, &addresses, &send_path.audiences),

@@ -4,6 +4,7 @@ use super::OrProblem;
 use super::accounts::Profile;
 use super::body::{self, Body, Params, Path};
 use super::identifiers::{AccountIdentifier, RoomIdentifier, identifiers};
+use super::rooms::RoomAudience;
 use crate::access::{AccountRef, Admin, Caller, Concerned, names};
 use crate::problem::Problem;
 use axum::Json;
@@ -13,7 +14,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tim_core::conversation::{
-    Declaration, MAX_SLOW_MODE_SECONDS, Redeclaration, RoomConfiguration, RoomProfile,
+    Audience, Declaration, MAX_SLOW_MODE_SECONDS, Redeclaration, RoomConfiguration, RoomProfile,
 };
 use tim_core::tenant::Tenant;
 use tim_node_service::accounts::Adoption;
@@ -131,6 +132,9 @@ pub(super) struct RoomDeclaration {
     history_hidden: Option<bool>,
     /// The pause between two messages of a member who is no moderator: at most 300, or 0 for none.
     slow_mode_seconds: Option<u32>,
+    /// Opens the room to all accounts of its domain, and to guests whose tokens name it. `none` withdraws
+    /// that.
+    audience: Option<RoomAudience>,
     /// Whether the room is off its members' lists and unread totals. It still takes messages unless it is
     /// closed.
     archived: Option<bool>,
@@ -177,6 +181,7 @@ impl RoomDeclaration {
             },
             slow_mode_seconds: self.slow_mode_seconds,
             archived: self.archived,
+            audience: self.audience.map(Audience::from),
             ..Redeclaration::default()
         })
     }

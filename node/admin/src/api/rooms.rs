@@ -15,8 +15,9 @@ use futures::future::join3;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_core::conversation::RoomOperation;
+use tim_core::conversation::{Audience, RoomOperation};
 use tim_core::id::AccountId;
+use tim_core::placement;
 use tim_node_runtime::clock;
 use tim_node_service::{Principal, RoomList, Service};
 use tim_wire::TimRoomBean;
@@ -43,6 +44,26 @@ pub(super) struct RoomId {
     room: RoomIdentifier,
 }
 
+/// What sessions may do that attend a room without being members: `readers` read, and `writers` with an
+/// account also send and react.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum RoomAudience {
+    None,
+    Readers,
+    Writers,
+}
+
+impl From<RoomAudience> for Audience {
+    fn from(audience: RoomAudience) -> Self {
+        match audience {
+            RoomAudience::None => Self::None,
+            RoomAudience::Readers => Self::Readers,
+            RoomAudience::Writers => Self::Writers,
+        }
+    }
+}
+
 /// A room.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -66,6 +87,12 @@ pub(super) struct Room {
     /// The pause between two messages of a member, if a declaration has set one.
     #[serde(skip_serializing_if = "Option::is_none")]
     slow_mode_seconds: Option<u32>,
+    /// Omitted if the room has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    audience: Option<RoomAudience>,
+    /// The number of sessions that attend a room with an audience, as of a few seconds ago.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    viewers: Option<u32>,
     /// True if a declaration has archived the room. Otherwise omitted.
     #[serde(skip_serializing_if = "Option::is_none")]
     archived: Option<bool>,
@@ -333,6 +360,15 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<RoomRef>) -> Res
     let profile = found.profile.clone();
     let declared = found.declared_state();
     let managers = caller.visible(found.managers.clone()).await?;
+    let audience = match found.audience() {
+        Audience::None => None,
+        Audience::Readers => Some(RoomAudience::Readers),
+        Audience::Writers => Some(RoomAudience::Writers),
+    };
+    let viewers = service
+        .runtime
+        .streams
+        .viewers(&placement::room_conversation(&found.id));
     Ok(Json(Room {
         room: RoomIdentifier::from(&found.id),
         founder: found.founder().map(AccountIdentifier::from),
@@ -342,6 +378,8 @@ pub(super) async fn find(caller: Caller<Read>, Path(room): Path<RoomRef>) -> Res
         history_hidden: found.settings.history_hidden,
         announcement: found.settings.announcement,
         slow_mode_seconds: Some(declared.slow_mode_seconds).filter(|seconds| *seconds > 0),
+        audience,
+        viewers: audience.is_some().then_some(viewers),
         archived: declared.archived.then_some(true),
         revision: declared.revision,
         members: found.members,

@@ -83,6 +83,11 @@ impl Connection {
         self.background.finish(&self.edge.detached_reads);
         self.writers = None;
         self.mailboxes = None;
+        self.attended = Vec::new();
+        if let Some(guest) = self.guest.take() {
+            self.edge.runtime.sessions.remove(guest.id);
+            self.edge.runtime.streams.session_closed(guest.id);
+        }
         if let Some(live) = self.live.take() {
             tracing::debug!(tim.session.id = live.id.0, reason = ?self.out.closing(), "session closed");
             live.save(&self.edge, &self.mailbox);

@@ -146,6 +146,13 @@ impl Connection {
 
     /// Closes an unauthenticated connection whose frame exceeds its size limit.
     pub(super) fn exhausted(&mut self) {
+        if self.guest.is_some() {
+            self.too_large(Limit {
+                key: "the frame limit of guests",
+                value: commands::guest::FRAME_BYTES_MAX,
+            });
+            return self.out.close(CloseReason::TooLarge);
+        }
         if self.mailboxes.is_some() {
             self.too_large(Limit {
                 key: "the frame limit of mailbox connections",

@@ -33,8 +33,13 @@ impl Connection {
         }
     }
 
-    /// Handles posted inputs. `inputs` is empty if a timer has fired before the login.
+    /// Handles posted inputs. `inputs` is empty if a timer has fired without a session.
     pub(super) fn inputs(&mut self, inputs: Vec<Input>) {
+        if self.guest.is_some() {
+            Mailbox::consume(inputs, |input| self.guest_input(input));
+            self.give_up_unfinished();
+            return commands::guest::check_silence(self);
+        }
         if self.live.is_none() {
             return self.inputs_before_login(&inputs);
         }
@@ -64,6 +69,18 @@ impl Connection {
         }
     }
 
+    fn guest_input(&mut self, input: Input) {
+        match input {
+            Input::Audience(_) | Input::MayMove(_) | Input::Move(_) => self.input(input),
+            // A guest confirms nothing. The drain may have stopped waiting.
+            Input::Settle(settled) => {
+                let _ = settled.send(());
+            }
+            Input::Close(reason) => self.out.close(reason),
+            _ => {}
+        }
+    }
+
     fn input(&mut self, input: Input) {
         if matches!(&input, Input::Core(event) if matches!(**event, Event::Registered)) {
             self.registering_until = None;
@@ -74,6 +91,7 @@ impl Connection {
                 conversation,
                 outcome,
             } => commands::outcome(self, key, conversation, outcome),
+            Input::Audience(input) => self.audience_input(input),
             Input::SendAs { frame, taken } => self.send_as(frame, taken),
             Input::Probe { answer_limit_ms } => {
                 if self.probe.begin(clock::now(), answer_limit_ms) {

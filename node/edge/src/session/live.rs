@@ -253,6 +253,7 @@ impl Live {
             Input::Close(reason) => out.close(reason),
             // The connection handles these.
             Input::Outcome { .. }
+            | Input::Audience(_)
             | Input::SendAs { .. }
             | Input::Probe { .. }
             | Input::MayMove(_)

@@ -127,6 +127,11 @@ impl PendingQueue {
         None
     }
 
+    /// Returns whether the message with this key has no outcome yet.
+    pub(crate) fn contains(&self, key: MessageKey) -> bool {
+        self.waiting.iter().any(|pending| pending.key == key)
+    }
+
     /// Removes the message with this key, which is nearly always the oldest.
     pub(crate) fn take(&mut self, key: MessageKey) -> Option<Pending> {
         let place = self.waiting.iter().position(|pending| pending.key == key)?;

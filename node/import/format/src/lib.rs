@@ -14,8 +14,8 @@ pub use line::{LINE_BYTES_MAX, VERSION};
 pub use lines::{Lines, split_line};
 pub use lookup::{Gap, LOOKUP_ITEMS_MAX, Lookup, LookupResult, SourceMessage};
 pub use record::{
-    Account, Attachment, Block, Friendship, FriendshipState, Id, Identity, Member, MemberRole, Message,
-    MessageRange, Profile, Reaction, ReadPosition, Record, Room, Time,
+    Account, Attachment, Audience, Block, Friendship, FriendshipState, Id, Identity, Member, MemberRole,
+    Message, MessageRange, Profile, Reaction, ReadPosition, Record, Room, Time,
 };
 pub use result::{
     Assumption, BatchResult, Definition, Late, Mode, Note, Options, Outcome, Reference, Storage,

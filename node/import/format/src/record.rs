@@ -227,6 +227,16 @@ const fn private_by_default() -> bool {
     true
 }
 
+/// What sessions may do that attend a declared room without being members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Audience {
+    /// They read.
+    Readers,
+    /// Those with an account also send and react.
+    Writers,
+}
+
 /// A room. Its founder is a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -252,6 +262,9 @@ pub struct Room {
     /// The `archived` of a declared room's declaration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub declared_archived: Option<bool>,
+    /// Only a declared room has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audience: Option<Audience>,
     /// Only a declared room has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_mode_seconds: Option<u32>,

@@ -303,6 +303,7 @@ impl Values<'_> {
             history_hidden: false,
             announcement: false,
             declared_archived: None,
+            audience: None,
             slow_mode_seconds: None,
             revision: None,
             created_at: self.created_at()?,

@@ -189,6 +189,7 @@ fn room(scheme: &Scheme, row: &Row) -> Result<Record, String> {
         history_hidden: false,
         announcement: false,
         declared_archived: None,
+        audience: None,
         slow_mode_seconds: None,
         revision: None,
         created_at: Some(Time(row.integer(column::TIME))),

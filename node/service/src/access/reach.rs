@@ -86,6 +86,8 @@ impl AccessControl {
                 self.require_known(&from.account, names::of_command(command))
                     .await
             }
+            // The backend has opened the room to its audience.
+            Command::SendToRoom { room, .. } if from.watching(room).is_some() => Ok(()),
             // `authorise` checks a direct message.
             Command::SendDirect { .. }
             | Command::Relay {

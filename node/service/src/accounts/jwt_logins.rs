@@ -73,29 +73,12 @@ impl JwtLogins {
         self.limits.check_login_limit(requester, Secret::Token)?;
         let (identity, claims) = match tokens.identity(token).await {
             Ok(verified) => verified,
-            Err(Denied::NoKeys) => {
-                return Err(Error::Unavailable(
-                    &tim_catalogue::node::ISSUER_KEYS_UNREADABLE,
-                    "the JWT issuer's keys are unavailable".to_owned(),
-                ));
-            }
-            // No guess: many clients behind one address resend expired tokens when a node restarts.
-            Err(Denied::Expired) => return unless_password(auth, explained(jwt::EXPIRED)),
-            Err(Denied::LacksClaim) => return unless_password(auth, explained(jwt::LACKS_CLAIM)),
-            Err(Denied::Claim(check)) => {
-                self.limits.count_failed_login(requester, Secret::Token);
-                return unless_password(auth, explained(check));
-            }
-            Err(Denied::Unverified(key, claim)) => {
-                let detail = format!("{key} of the JWT section needs a verified claim, but {claim}");
-                self.providers
-                    .refusals
-                    .warn(&Report::new(&SIGN_ON_REFUSED, detail.clone()));
-                return unless_password(auth, Error::refused(ErrorCode::Token, &SIGN_ON_REFUSED, detail));
-            }
-            Err(Denied::Wrong) => {
-                self.limits.count_failed_login(requester, Secret::Token);
-                return Ok(None);
+            Err(denied) => {
+                return match self.refusal(denied, requester) {
+                    Error::WrongToken => Ok(None),
+                    error @ Error::Unavailable(..) => Err(error),
+                    error => unless_password(auth, error),
+                };
             }
         };
         if !self.revocation.accepts_time_of(tokens, &claims).await {
@@ -136,6 +119,34 @@ impl JwtLogins {
             reread,
             ..Authenticated::new(account, auth, Proof::Jwt)
         }))
+    }
+
+    /// Returns the error for a token that was not accepted, and counts it if it may be a guess.
+    pub(super) fn refusal(&self, denied: Denied, requester: Requester) -> Error {
+        match denied {
+            Denied::NoKeys => Error::Unavailable(
+                &tim_catalogue::node::ISSUER_KEYS_UNREADABLE,
+                "the JWT issuer's keys are unavailable".to_owned(),
+            ),
+            // No guess: many clients behind one address resend expired tokens when a node restarts.
+            Denied::Expired => explained(jwt::EXPIRED),
+            Denied::LacksClaim => explained(jwt::LACKS_CLAIM),
+            Denied::Claim(check) => {
+                self.limits.count_failed_login(requester, Secret::Token);
+                explained(check)
+            }
+            Denied::Unverified(key, claim) => {
+                let detail = format!("{key} of the JWT section needs a verified claim, but {claim}");
+                self.providers
+                    .refusals
+                    .warn(&Report::new(&SIGN_ON_REFUSED, detail.clone()));
+                Error::refused(ErrorCode::Token, &SIGN_ON_REFUSED, detail)
+            }
+            Denied::Wrong => {
+                self.limits.count_failed_login(requester, Secret::Token);
+                Error::WrongToken
+            }
+        }
     }
 
     /// Returns the account to which a verified token logs in. `name` is the one that its claims derive.

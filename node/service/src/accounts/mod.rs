@@ -55,6 +55,7 @@ pub mod deletion;
 mod derived_access;
 mod device_removal;
 mod finding;
+pub mod guest_login;
 mod inference;
 mod invitation_codes;
 mod key_login;

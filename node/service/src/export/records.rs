@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use tim_core::border::account::Provenance;
 use tim_core::border::account::profile::{declared_name, is_unlisted};
-use tim_core::conversation::{Entry, Relation, Relations, Room, RoomMember, Side, Standing};
+use tim_core::conversation::{Audience, Entry, Relation, Relations, Room, RoomMember, Side, Standing};
 use tim_core::device::sign_on::SignOns;
 use tim_core::id::AccountId;
 use tim_core::tenant::Tenant;
@@ -139,6 +139,11 @@ pub(super) fn room(room: &Room) -> Record {
         history_hidden: room.settings.history_hidden,
         announcement: room.settings.announcement,
         declared_archived: state.archived.then_some(true),
+        audience: match room.audience() {
+            Audience::None => None,
+            Audience::Readers => Some(format::Audience::Readers),
+            Audience::Writers => Some(format::Audience::Writers),
+        },
         slow_mode_seconds: Some(state.slow_mode_seconds).filter(|seconds| *seconds > 0),
         revision: state.revision,
         created_at: (room.created_ns > 0).then_some(Time(room.created_ns)),

@@ -19,8 +19,8 @@ use tim_core::conversation::import::{
     Change, Late, Limits, Restrictions, Role, Rules, Settings, WantedRelation,
 };
 use tim_core::conversation::{
-    Declaration, DeclaredState, MAX_PROFILE_BYTES, MAX_SLOW_MODE_SECONDS, MAX_WINDOWS, ReactionCounts,
-    Redeclaration, RoomBody as _, RoomCreation, RoomProfile,
+    Audience, Declaration, DeclaredState, MAX_PROFILE_BYTES, MAX_SLOW_MODE_SECONDS, MAX_WINDOWS,
+    ReactionCounts, Redeclaration, RoomBody as _, RoomCreation, RoomProfile,
 };
 use tim_core::device::sign_on::Identity;
 use tim_core::id::{AccountId, ConversationId, RoomId};
@@ -285,12 +285,21 @@ impl<'a> Batch<'a> {
             revision: record.revision,
             slow_mode_seconds: record.slow_mode_seconds.unwrap_or(0),
             archived: record.declared_archived.unwrap_or(false),
+            audience: match record.audience {
+                None => Audience::None,
+                Some(format::Audience::Readers) => Audience::Readers,
+                Some(format::Audience::Writers) => Audience::Writers,
+            },
             ..DeclaredState::default()
         };
         let level = self.importer.runtime.databases.store().features().level();
         if state != DeclaredState::default() && (!record.declared || level < Redeclaration::LEVEL) {
-            let reason =
-                "revision, slowModeSeconds and declaredArchived need a declared room and feature level 8";
+            let reason = "revision, slowModeSeconds, audience and declaredArchived need a declared room and feature level 8";
+            return Err(reason.to_owned().into());
+        }
+        let has_data_centers = self.importer.runtime.databases.store().topology().is_some();
+        if state.audience != Audience::None && (record.history_hidden || has_data_centers) {
+            let reason = "audience: not with historyHidden or several data centres; omit it";
             return Err(reason.to_owned().into());
         }
         if state.slow_mode_seconds > MAX_SLOW_MODE_SECONDS {

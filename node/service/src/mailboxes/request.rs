@@ -97,7 +97,7 @@ impl Request {
         let op = match route {
             Route::MailboxInfo => return Ok(None),
             Route::Mailbox(op) => op,
-            Route::Service | Route::DeleteAccount | Route::Stream(_) | Route::Watch => {
+            Route::Service | Route::DeleteAccount | Route::Stream(_) | Route::Watch | Route::Audience(_) => {
                 let detail =
                     "request.op: not a mailbox operation; send it on another connection, after a login";
                 return Err(Error::Invalid(detail.to_owned()));

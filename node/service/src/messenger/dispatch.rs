@@ -2,8 +2,8 @@
 
 use super::operation::{Handler, Reply};
 use super::{
-    accounts, attachments, calls, conversations, devices, directory, encryption, history, invitations,
-    moderation, network, pins, push, reactions, receipts, reports, search, streams, typing,
+    accounts, attachments, audience, calls, conversations, devices, directory, encryption, history,
+    invitations, moderation, network, pins, push, reactions, receipts, reports, search, streams, typing,
 };
 use crate::error::Error;
 use crate::fields::{Fields, invalid};
@@ -29,6 +29,7 @@ struct Feature {
 const FEATURES: &[Feature] = &[
     feature::<accounts::Request>(),
     feature::<attachments::Request>(),
+    feature::<audience::Request>(),
     feature::<calls::Request>(),
     feature::<conversations::Request>(),
     feature::<devices::Request>(),

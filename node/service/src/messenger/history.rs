@@ -3,7 +3,8 @@
 use super::operation::{Declaration, Handler, Reply, declare};
 use super::reactions::count_reactions;
 use crate::chat::{Chat, PAGE_MESSAGES_MAX};
-use crate::fields::invalid;
+use crate::error::Error;
+use crate::fields::{Fields, invalid};
 use crate::history::item::{RESPONSE_OVERHEAD_BYTES, encoded_bytes, items};
 use crate::policy::{Background, BotsToo, Fetchable, NoContent, NotAMember};
 use crate::principal::Principal;
@@ -26,18 +27,7 @@ impl Handler for Request {
             declare(op::HISTORY, Background, BotsToo, Fetchable, NotAMember, NoContent).decode(|fields| {
                 let chat = fields.chat()?;
                 let limit = fields.limit()?;
-                let range = match (fields.after, fields.optional_mid()?) {
-                    (None, before) => {
-                        HistoryRange::up_to(before.map(|before| Mid(before.0.saturating_sub(1))))
-                    }
-                    (Some(after @ 0..), None) => HistoryRange::After(Mid(after.cast_unsigned())),
-                    (Some(_), Some(_)) => {
-                        return Err(invalid("after", "cannot be combined with mid; omit one"));
-                    }
-                    (Some(after), None) => {
-                        return Err(invalid("after", &format!("{after}; must not be negative")));
-                    }
-                };
+                let range = range(fields)?;
                 Ok(Self {
                     chat,
                     range,
@@ -66,6 +56,18 @@ impl Handler for Request {
             count_reactions(databases, &conversation, viewer, &mut page).await?;
         }
         Ok(response(page, viewer, limit as usize, bytes_max))
+    }
+}
+
+/// Returns the range that `mid` or `after` selects.
+pub(super) fn range(fields: &Fields<'_>) -> Result<HistoryRange, Error> {
+    match (fields.after, fields.optional_mid()?) {
+        (None, before) => Ok(HistoryRange::up_to(
+            before.map(|before| Mid(before.0.saturating_sub(1))),
+        )),
+        (Some(after @ 0..), None) => Ok(HistoryRange::After(Mid(after.cast_unsigned()))),
+        (Some(_), Some(_)) => Err(invalid("after", "cannot be combined with mid; omit one")),
+        (Some(after), None) => Err(invalid("after", &format!("{after}; must not be negative"))),
     }
 }
 

@@ -6,6 +6,7 @@ use crate::command::Command;
 use crate::draft::Draft;
 use crate::error::Error;
 use crate::fields::required;
+use crate::listing::list_room;
 use crate::policy::{Exclusive, NoBots, NoContent, NoFetch, NoSuchRoom};
 use crate::principal::Principal;
 use crate::send::mention_rule::requested_rule;
@@ -16,7 +17,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use tim_catalogue::administration::AGAINST_THE_RULES;
 use tim_core::conversation::{
-    Operation, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
+    Audience, Operation, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
 };
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_core::placement;
@@ -234,7 +235,13 @@ impl Service {
         operation: RoomOperation,
         body: Bytes,
     ) -> Result<(), Error> {
-        self.access.moderated_room(principal, room, operation).await?;
+        let found = self.access.moderated_room(principal, room, operation).await?;
+        if operation == RoomOperation::Mute && found.audience() != Audience::None {
+            // A watcher's mute gives it a row in the room, and its deletion visits only its listed rooms.
+            self.accounts.refuse_address(target, "a room's audience")?;
+            self.accounts.require(target).await?;
+            list_room(&self.runtime.databases, target, room).await?;
+        }
         let sealed = (body, ContentHash::default());
         let draft = Draft::in_room(principal, (room.clone(), target.clone()), operation, sealed);
         let key = (principal.account == AccountId::system()).then(|| draft.submission.key.by_administrator());

@@ -2,7 +2,7 @@
 
 use crate::error::Error;
 use crate::fields::Fields;
-use crate::policy::{Bots, Content, Fetch, MissingRoom, Ordering, Policy, Route};
+use crate::policy::{AudienceOp, Bots, Content, Fetch, MissingRoom, Ordering, Policy, Route};
 use crate::principal::Principal;
 use crate::service::Service;
 use tim_wire::extension::TimResponse;
@@ -81,9 +81,14 @@ impl Unrouted {
             matches!(
                 (route, self.0.ordering, self.0.fetch),
                 (Route::Watch, Ordering::Immediate, Fetch::NoFetch)
+                    | (
+                        Route::Audience(AudienceOp::Authors),
+                        Ordering::Background,
+                        Fetch::NoFetch
+                    )
                     | (_, Ordering::Exclusive, Fetch::NoFetch)
             ),
-            "an operation of a connection must be `NoFetch`, and `Exclusive` unless it is `watch`"
+            "an operation of a connection must be `NoFetch`, and `Exclusive` unless it is `watch` or `authors`"
         );
         Declaration {
             policy: Policy { route, ..self.0 },

@@ -1,7 +1,7 @@
 //! Stored messages: direct, to rooms, and from the system.
 
-use super::SendPath;
 use super::mention_rule::mentions_everyone;
+use super::{SendPath, watchers};
 use crate::chat::Chat;
 use crate::command::Body;
 use crate::draft::Draft;
@@ -124,14 +124,22 @@ impl SendPath {
         let permitted = match operation {
             RoomOperation::Revoke(mid) => self.access.check_room_revoke(from, &room, mid).await,
             _ if !from.account.is_reserved() && mentions_everyone(body.0.extend.as_ref()) => {
-                self.check_mention_rule(&room, &from.account).await
+                match from.watching(&room) {
+                    Some(_) => Err(watchers::mention_refused()),
+                    None => self.check_mention_rule(&room, &from.account).await,
+                }
             }
             _ => Ok(()),
         };
         let (bytes, hash) = body.seal(from, None, in_room.target());
         let sealed = (bytes, written_hash.unwrap_or(hash));
+        let vouched = match from.watching(&room) {
+            Some(watched) => self.vouch_for_watcher(from, watched, operation).await?,
+            None => false,
+        };
         let draft = Draft::in_room(from, (room, from.account.clone()), operation, sealed);
-        let draft = draft.with_client_id(client_id).with_key_epoch(key_epoch);
+        let mut draft = draft.with_client_id(client_id).with_key_epoch(key_epoch);
+        draft.submission.vouched = vouched;
         if let Err(refusal) = permitted {
             // Refusing a retry would tell its sender that nothing was stored.
             let stored = self.runtime.databases.repeated_entry(&draft.submission).await?;

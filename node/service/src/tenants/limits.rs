@@ -3,7 +3,6 @@
 mod pacer;
 
 use crate::error::{Error, Limit};
-use crate::principal::Principal;
 use pacer::Pacer;
 pub use pacer::Turns;
 use parking_lot::Mutex;
@@ -89,11 +88,10 @@ impl TenantLimits {
     }
 
     /// Admits a new session. Returns `None` if tenants are off.
-    pub fn open_session(&self, principal: &Principal) -> Result<Option<Box<TenantSession>>, Error> {
+    pub fn open_session(&self, tenant: &Tenant) -> Result<Option<Box<TenantSession>>, Error> {
         if !self.runtime.config.tenants.enabled {
             return Ok(None);
         }
-        let tenant = principal.tenant();
         require_listed(&self.runtime.config, tenant.as_str())?;
         let permit = match self.listed.get(tenant) {
             Some(usage) if usage.quotas.sessions_max > 0 => Some(self.session_permit(usage)?),

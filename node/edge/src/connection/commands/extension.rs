@@ -1,6 +1,6 @@
 //! Command 98: the messenger's requests. Each gets exactly one response with its `id`, even if it fails.
 
-use super::{frame_id, pieces, streamed};
+use super::{audience, frame_id, pieces, streamed};
 use crate::connection::{Connection, background};
 use crate::edge::Edge;
 use crate::refusal::Refusal;
@@ -43,6 +43,10 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
     if call.policy.route == Route::Watch {
         return watch(connection, call, &request);
     }
+    if audience::takes(connection, call.policy, &request) {
+        return audience::begin(connection, call, request, frame.payload.len());
+    }
+    let Some(live) = &mut connection.live else { return };
     let bytes_max = live.frame_bytes_max.min(PAGE_BYTES_MAX);
     // A watching app fetches these whenever it opens a room. Older apps show no history until they have them.
     let opens_room = || {
@@ -108,6 +112,7 @@ fn watch(connection: &mut Connection, call: Call, request: &TimRequest) {
 fn run_exclusive(connection: &mut Connection, call: Call, request: TimRequest, bytes_max: usize) {
     match call.policy.route {
         Route::Watch => watch(connection, call, &request),
+        Route::Audience(_) => audience::begin(connection, call, request, 0),
         Route::DeleteAccount => delete_account(connection, call, request),
         Route::Stream(step) => {
             let respond: streamed::Respond =
@@ -169,17 +174,19 @@ impl Call {
         (call, request)
     }
 
-    fn respond_in_order(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
+    pub(super) fn respond_in_order(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
         connection.respond_in_order(|connection| self.respond(connection, result));
     }
 
-    fn respond(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
+    pub(super) fn respond(self, connection: &mut Connection, result: Result<TimResponse, Refusal>) {
         let now = connection.now().moment;
-        let Some(live) = &connection.live else { return };
-        let form = live.form();
+        let Some(form) = connection.form() else { return };
         let may_wait = result.is_ok() && matches!(self.policy.name, op::TYPING | op::READ);
         let frame = result.and_then(|response| frames::response(response, form));
         let frame = self.finish(&connection.edge, frame, form.encoding);
+        let Some(live) = &connection.live else {
+            return connection.out.push(frame);
+        };
         if may_wait && !connection.out.is_behind() {
             let runtime = &connection.edge.runtime;
             connection.out.push_deferred(frame, now, || {

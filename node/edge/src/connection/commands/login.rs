@@ -3,6 +3,7 @@
 //! Existing clients treat an error response as final, and log out or exit, but they reconnect after a close.
 //! So only errors that the user can fix get a response, and transient ones close the connection.
 
+use super::guest::GuestSession;
 use crate::connection::Connection;
 use crate::edge::Edge;
 use crate::refusal::Refusal;
@@ -14,6 +15,7 @@ use tim_node_runtime::clock;
 use tim_node_runtime::server_number;
 use tim_node_runtime::session::{CloseReason, Sender};
 use tim_node_service::Error;
+use tim_node_service::accounts::guest_login::{self, Guest};
 use tim_node_service::accounts::login;
 use tim_node_service::accounts::login::LoggedIn;
 use tim_store::Priority;
@@ -54,6 +56,10 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             return refused(connection, refusal, encoding, attempt);
         }
     };
+    if let Some(token) = guest_login::token_of(&auth) {
+        let domain = auth.domain.clone().unwrap_or_default();
+        return begin_guest(connection, token.to_owned(), domain, encoding, attempt);
+    }
     let waiting = connection.edge.runtime.databases.waiting_logins();
     let retry_ms = connection.edge.logins.lock().retry_ms(waiting);
     if let Some(retry_ms) = retry_ms {
@@ -98,6 +104,47 @@ pub(super) fn begin(connection: &mut Connection, frame: &ClientFrame) {
             Err(error) => refused(connection, error.into(), encoding, attempt),
         },
     );
+}
+
+fn begin_guest(
+    connection: &mut Connection,
+    token: String,
+    domain: String,
+    encoding: Encoding,
+    attempt: Attempt,
+) {
+    let accounts = Arc::clone(&connection.edge.service.accounts);
+    let from = connection.address;
+    let work = async move { guest_login::log_in(&accounts, &token, &domain, from).await };
+    connection.wait(work, move |connection, outcome| match outcome {
+        Ok(guest) => accept_guest(connection, guest, encoding, attempt),
+        Err(error) => refused(connection, error.into(), encoding, attempt),
+    });
+}
+
+fn accept_guest(connection: &mut Connection, guest: Guest, encoding: Encoding, attempt: Attempt) {
+    let edge = Arc::clone(&connection.edge);
+    let tenant_session = match edge.service.tenants.limits.open_session(&guest.domain) {
+        Ok(session) => session,
+        Err(error) => return refused(connection, error.into(), encoding, attempt),
+    };
+    let session = GuestSession::new(guest, encoding);
+    edge.runtime
+        .sessions
+        .insert(session.id, Arc::clone(&connection.mailbox));
+    // Checked after registering, so that a drain either finds the guest or is noticed here.
+    if !edge.runtime.takes_logins() {
+        edge.runtime.sessions.remove(session.id);
+        return elsewhere(connection, attempt);
+    }
+    connection.tenant_session = tenant_session;
+    connection.admit_guest(session);
+    connection.acknowledge(&TimAck {
+        t: Some(i64::from(server_number(&edge.runtime.name))),
+        ..TimAck::success(Command::Auth)
+    });
+    record(connection, "accepted", attempt);
+    edge.runtime.metrics.logins.count(false);
 }
 
 fn record(connection: &Connection, outcome: &'static str, mut attempt: Attempt) {
@@ -195,7 +242,7 @@ fn accepted(
         let refusal = Refusal::overloaded("the account was logged out during this login; log in again");
         return refused(connection, refusal, encoding, attempt);
     }
-    match edge.service.tenants.limits.open_session(&live.principal()) {
+    match edge.service.tenants.limits.open_session(&live.tenant) {
         Ok(session) => connection.tenant_session = session,
         Err(error) => {
             live.forget(&edge);

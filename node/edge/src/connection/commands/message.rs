@@ -59,9 +59,14 @@ pub(super) fn submit(
     };
     let began = connection.now().instant;
     let unanswered = Unanswered::new(&names::FRAME_MESSAGE, "message", began);
+    let watched = match &command {
+        service::Command::SendToRoom { room, .. } => connection.watched_room(room.as_str()).cloned(),
+        _ => None,
+    };
     connection.call(
         "message",
-        |service, principal| {
+        |service, mut principal| {
+            principal.watched = watched;
             Priority::Commit.scope(async move { service.send_path.prepare(&principal, command).await })
         },
         move |connection, prepared| {

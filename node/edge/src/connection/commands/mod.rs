@@ -1,11 +1,13 @@
 //! Dispatches client frames, with one file per command. An unsupported command gets an error and is never
 //! ignored.
 
+mod audience;
 mod big_data;
 mod bot_scope;
 mod business;
 mod extension;
 mod frame_id;
+pub(super) mod guest;
 mod history;
 mod information;
 mod lists;
@@ -46,6 +48,9 @@ use tim_wire::{ClientFrame, ClientRequest, Command, DecodeError, TimAck};
 /// Handles one frame. A connection's frames are handled in order. `whole` is the frame including its first
 /// byte.
 pub(crate) fn handle(connection: &mut Connection, frame: &ClientFrame, whole: Bytes) {
+    if connection.guest.is_some() {
+        return guest::handle(connection, frame);
+    }
     if connection.live.is_none() {
         return before_login(connection, frame);
     }

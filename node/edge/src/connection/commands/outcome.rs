@@ -22,6 +22,10 @@ pub(crate) fn outcome(
     conversation: ConversationId,
     outcome: Outcome,
 ) {
+    let is_echoed = match &outcome {
+        Outcome::Stored { entry, .. } => connection.echo_to_watcher(conversation, entry),
+        Outcome::Refused(_) | Outcome::Busy => false,
+    };
     let Some((live, mut batch)) = connection.session() else {
         return;
     };
@@ -40,7 +44,9 @@ pub(crate) fn outcome(
                 cursor,
                 repeated,
             };
-            live.handle(&mut batch, accepted);
+            if !is_echoed {
+                live.handle(&mut batch, accepted);
+            }
             edge.runtime.metrics.accepted(
                 pending
                     .as_ref()

@@ -22,9 +22,9 @@ use tim_core::tenant::Tenant;
 use tim_node_runtime::clock;
 use tim_node_runtime::health::{Component, Effect, HealthRegistry};
 pub(crate) use verify::Identity;
-use verify::Refusal;
 pub use verify::name_in_token;
-pub(super) use verify::{EXPIRED, LACKS_CLAIM};
+pub(super) use verify::{EXPIRED, LACKS_CLAIM, claims_guest};
+use verify::{GuestClaims, Header, Refusal};
 
 /// The member of `events` that makes a token a logout token.
 pub(crate) const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
@@ -32,6 +32,9 @@ pub(crate) const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchann
 const KEYS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a key set or secret.
 const KEYS_BYTES_MAX: usize = 256 << 10;
+
+/// Verifies a token with these keys, at a time in Unix seconds.
+type Check<T> = fn(&JsonWebTokens, &Known, &Header, &str, i64) -> Result<T, Refusal>;
 
 /// Why a token was not accepted.
 #[derive(Debug, PartialEq, Eq)]
@@ -119,6 +122,26 @@ impl Tokens {
     /// Verifies a token and returns its user and its claims.
     #[crate::boxed]
     pub(crate) async fn identity(&self, token: &str) -> Result<(Identity, Claims), Denied> {
+        let (mut identity, claims) = self.verified(token, verify::identity).await?;
+        identity.domain = self.own_domain().or(identity.domain);
+        Ok((identity, claims))
+    }
+
+    /// Verifies a guest's token.
+    #[crate::boxed]
+    pub(crate) async fn guest(&self, token: &str) -> Result<GuestClaims, Denied> {
+        let mut guest = self.verified(token, verify::guest).await?;
+        guest.domain = self.own_domain().or(guest.domain);
+        Ok(guest)
+    }
+
+    /// Returns the domain of a tenant's issuer, which overrides what its tokens claim.
+    fn own_domain(&self) -> Option<String> {
+        let tenant = self.tenant.as_ref().filter(|tenant| !tenant.as_str().is_empty());
+        tenant.map(|tenant| tenant.as_str().to_owned())
+    }
+
+    async fn verified<T>(&self, token: &str, check: Check<T>) -> Result<T, Denied> {
         let header = verify::header(&self.config, token).map_err(wrong)?;
         let keys = self.keys(header.key_id.as_deref()).await?;
         let now = clock::wall_ms() / 1_000;
@@ -126,16 +149,11 @@ impl Tokens {
             required_claims: self.required_claims()?,
             ..self.config.clone()
         };
-        let (mut identity, claims) = match verify::identity(&config, &keys, &header, token, now) {
-            Ok(verified) => verified,
-            Err(Refusal::Check(verify::UNSIGNED)) => return Err(wrong(verify::UNSIGNED)),
-            Err(Refusal::Check(reason)) => return Err(wrong_claim(reason)),
-            Err(Refusal::Unverified(key, claim)) => return Err(Denied::Unverified(key, claim)),
-        };
-        if let Some(tenant) = self.tenant.as_ref().filter(|tenant| !tenant.as_str().is_empty()) {
-            identity.domain = Some(tenant.as_str().to_owned());
-        }
-        Ok((identity, claims))
+        check(&config, &keys, &header, token, now).map_err(|refusal| match refusal {
+            Refusal::Check(verify::UNSIGNED) => wrong(verify::UNSIGNED),
+            Refusal::Check(reason) => wrong_claim(reason),
+            Refusal::Unverified(key, claim) => Denied::Unverified(key, claim),
+        })
     }
 
     fn grant(&self) -> Grant<'_> {

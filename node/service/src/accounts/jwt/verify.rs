@@ -16,6 +16,20 @@ const NO_NAME: &str =
     "the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer";
 const NO_DOMAIN: &str =
     "the claim set in accounts.jwt.domain_claim is not a string of 1 to 256 bytes or a 64-bit integer";
+const IS_GUEST: &str = "a token with a guest claim opens no account";
+const NO_ROOMS: &str = "the guest claim is not a list of 1 to 64 names of rooms";
+
+/// An array in this claim makes the holder a guest. Issuers use the name for other values too.
+const GUEST_CLAIM: &str = "guest";
+const GUEST_ROOMS_MAX: usize = 64;
+
+/// What a guest's token states.
+#[derive(Debug)]
+pub(crate) struct GuestClaims {
+    /// The backend's names for the rooms.
+    pub rooms: Vec<String>,
+    pub domain: Option<String>,
+}
 
 /// The user that a token names.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,9 +62,7 @@ pub(super) struct Addressee {
 impl Addressee {
     /// Decodes them without any check. A malformed token has neither.
     pub(super) fn of(token: &str) -> Self {
-        let json = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
-        let mut payload: Map<String, Value> =
-            serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default();
+        let mut payload = unverified_payload(token);
         Self {
             issuer: payload.remove("iss"),
             audience: payload.remove("aud"),
@@ -60,6 +72,18 @@ impl Addressee {
     pub(super) fn is(&self, config: &JsonWebTokens) -> bool {
         is_issuer(config, self.issuer.as_ref()) && has_audience(config, self.audience.as_ref())
     }
+}
+
+fn unverified_payload(token: &str) -> Map<String, Value> {
+    let json = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).unwrap_or_default());
+    serde_json::from_slice(&json.unwrap_or_default()).unwrap_or_default()
+}
+
+/// Returns whether a token claims to be a guest's. That selects [`guest`], and decides nothing else.
+pub(in crate::accounts) fn claims_guest(token: &str) -> bool {
+    unverified_payload(token)
+        .get(GUEST_CLAIM)
+        .is_some_and(Value::is_array)
 }
 
 /// The header fields that select a token's key.
@@ -129,22 +153,64 @@ pub(super) fn identity(
     token: &str,
     now: i64,
 ) -> Result<(Identity, Claims), Refusal> {
+    let (domain, claims) = holder(config, keys, header, token, now)?;
+    // Everything that takes a token for an account passes here.
+    if claims.get(GUEST_CLAIM).is_some_and(Value::is_array) {
+        return Err(IS_GUEST.into());
+    }
+    let claim = &config.account_claim;
+    let name = claim_text(&claims, claim).ok_or_else(|| lacking(&claims, "account_claim", claim, NO_NAME))?;
+    Ok((Identity { name, domain }, claims))
+}
+
+/// Like [`identity`], for a guest, whose token needs to name no user.
+pub(super) fn guest(
+    config: &JsonWebTokens,
+    keys: &Known,
+    header: &Header,
+    token: &str,
+    now: i64,
+) -> Result<GuestClaims, Refusal> {
+    let (domain, claims) = holder(config, keys, header, token, now)?;
+    let listed = claims.get(GUEST_CLAIM).and_then(Value::as_array);
+    let listed = listed.filter(|rooms| (1..=GUEST_ROOMS_MAX).contains(&rooms.len()));
+    let names = listed.ok_or(NO_ROOMS)?.iter();
+    let rooms: Option<Vec<String>> = names.map(|name| name.as_str().map(str::to_owned)).collect();
+    Ok(GuestClaims {
+        rooms: rooms.ok_or(NO_ROOMS)?,
+        domain,
+    })
+}
+
+/// Makes the checks that users and guests share, and returns the holder's domain.
+fn holder(
+    config: &JsonWebTokens,
+    keys: &Known,
+    header: &Header,
+    token: &str,
+    now: i64,
+) -> Result<(Option<String>, Claims), Refusal> {
     let claims = signed_claims(keys, header, token)?;
     check(config, &claims, now)?;
-    let lacking = |key: &'static str, claim: &str, check: &'static str| match claims.unverified(claim) {
-        Some(unverified) => Refusal::Unverified(key, unverified),
-        None => Refusal::Check(check),
-    };
     if let Some(claim) = missing_claim(&config.required_claims, &claims) {
-        return Err(lacking("required_claims", claim, LACKS_CLAIM));
+        return Err(lacking(&claims, "required_claims", claim, LACKS_CLAIM));
     }
-    let text = |key, claim: &str, check| claim_text(&claims, claim).ok_or_else(|| lacking(key, claim, check));
     let domain = match config.domain_claim.as_str() {
         "" => None,
-        claim => Some(text("domain_claim", claim, NO_DOMAIN)?),
+        claim => {
+            let domain = claim_text(&claims, claim);
+            Some(domain.ok_or_else(|| lacking(&claims, "domain_claim", claim, NO_DOMAIN))?)
+        }
     };
-    let name = text("account_claim", &config.account_claim, NO_NAME)?;
-    Ok((Identity { name, domain }, claims))
+    Ok((domain, claims))
+}
+
+/// Explains why a token lacks a claim that a `key` of the JWT section needs.
+fn lacking(claims: &Claims, key: &'static str, claim: &str, check: &'static str) -> Refusal {
+    match claims.unverified(claim) {
+        Some(unverified) => Refusal::Unverified(key, unverified),
+        None => Refusal::Check(check),
+    }
 }
 
 /// Returns the name in a valid token that is signed with a shared secret. It lets the fuzzer run both steps
