@@ -36,6 +36,7 @@
 
 mod account;
 mod attachments;
+mod audience;
 mod directory;
 mod fetch;
 mod forward;
@@ -66,6 +67,7 @@ use crate::{Client, ConnectError, Credentials, Events, Options, Rejection, Reque
 pub use attachments::TransferError;
 #[doc(hidden)]
 pub use attachments::shorten_name;
+pub use audience::Attend;
 pub use directory::{DirectoryPage, DirectorySettings, OpenRoom, Person};
 pub use fetch::Fetcher;
 pub use forward::ForwardError;

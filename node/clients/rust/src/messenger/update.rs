@@ -106,6 +106,26 @@ pub enum Update {
     /// Another device has changed this account's keys, such as a private name. Listing the devices with
     /// [`Encryption::device`](crate::encryption::Encryption::device) reads the change.
     Keys,
+    /// The number of sessions that [attend](Client::attend) a room has changed.
+    Viewers {
+        /// The room.
+        chat: Chat,
+        /// The number on all nodes.
+        count: u32,
+    },
+    /// This connection may have missed something in a room that it attends. Discard the room's messages,
+    /// attend it again, and load its newest page.
+    Lagged {
+        /// The room.
+        chat: Chat,
+    },
+    /// This connection no longer attends a room.
+    AttendanceEnded {
+        /// The room.
+        chat: Chat,
+        /// `withdrawn`, `banned`, or `unavailable`, after which it can attend again.
+        reason: String,
+    },
 }
 
 impl Update {
@@ -174,6 +194,15 @@ impl Update {
                 account: notification.account?,
             }),
             event::KEYS => Some(Self::Keys),
+            event::VIEWERS => Some(Self::Viewers {
+                chat: chat?,
+                count: notification.viewers?.try_into().ok()?,
+            }),
+            event::LAGGED => Some(Self::Lagged { chat: chat? }),
+            event::ATTENDANCE_ENDED => Some(Self::AttendanceEnded {
+                chat: chat?,
+                reason: notification.reason.unwrap_or_default(),
+            }),
             event::REWIND => Some(Self::Rewind),
             event::CHANGED => Some(Self::Changed { chat }),
             event::READ => Some(Self::Read {
