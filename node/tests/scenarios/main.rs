@@ -79,6 +79,7 @@ mod administration {
     mod administered_rooms;
     mod administrators;
     mod app_logins;
+    mod audience;
     mod backend_messages;
     mod bot_accounts;
     mod bots;

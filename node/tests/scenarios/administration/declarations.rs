@@ -638,6 +638,9 @@ async fn room_declared_in_two_separated_data_centres_is_one_room() {
         2
     );
 
+    let (_, problem) = call(EAST, "PUT", "/rooms/name:stage", json!({"audience": "readers"})).await;
+    assert!(problem.to_string().contains("several data centres"), "{problem}");
+
     sites.cut(EAST, WEST);
     for site in [EAST, WEST] {
         let room = json!({"topic": "Order", "members": members(&names)});

@@ -10,10 +10,11 @@ use crate::model::tenants::{ENABLED, admin_token, exchange, sweep};
 use crate::privacy::mailboxes::{self, Visitor};
 use crate::support::federation::NETWORK;
 use crate::support::federation::users::Master;
-use crate::support::messenger::{messenger_auth, request, with_peer};
+use crate::support::messenger::{in_room, messenger_auth, request, with_peer};
 use crate::support::raw::{self, Raw};
 use crate::support::{TestCluster, eventually, replace_file, rewind};
 use futures::future::join_all;
+use serde_json::json;
 use std::sync::Arc;
 use tim_federation::{ClusterId, Ed25519, Ed25519Key, JoinProof, Network, Signer as _};
 use tim_test_support::database::{Kind, PgBouncer, Server};
@@ -53,6 +54,7 @@ pub(super) async fn measure(engine: Engine) -> Vec<Sample> {
     Box::pin(plain.logins()).await;
     plain.tables().await;
     Box::pin(plain.mailboxes()).await;
+    Box::pin(plain.audience()).await;
     plain.tenants().await;
     plain.rewind(&server, &database).await;
     plain.cluster.kill(0);
@@ -316,6 +318,39 @@ impl<'a> Subject<'a> {
                     .await,
                 0
             );
+        }
+    }
+
+    /// Measures the first watcher of a room on its node. Later ones share its reads.
+    async fn audience(&mut self) {
+        let mut client = Raw::connect(self.port()).await;
+        let ack = client
+            .accepted(Command::Auth, &messenger_auth("alice", None))
+            .await;
+        let alice = ack.n.unwrap();
+        client.offline().await;
+        let token = &self.app.token;
+        let declare = ("PUT", "/rooms/name:stage");
+        let (_, declared) = self
+            .cluster
+            .admin_call(0, token, declare, json!({"audience": "readers"}))
+            .await;
+        let room = declared["room"].as_str().unwrap();
+        let post = ("POST", "/rooms/name:stage/messages");
+        let message = json!({"id": 1, "text": "welcome", "from": alice});
+        assert_eq!(self.cluster.admin_call(0, token, post, message).await.0, 201);
+        self.measure(
+            page::operation(op::ATTEND),
+            client.call(in_room(op::ATTEND, room)),
+        )
+        .await;
+        client.call(in_room(op::HISTORY, room)).await;
+        for name in [op::AUTHORS, op::STOP_ATTENDING] {
+            let request = TimRequest {
+                accounts: Some(vec![alice.clone()]),
+                ..in_room(name, room)
+            };
+            self.measure(page::operation(name), client.call(request)).await;
         }
     }
 
