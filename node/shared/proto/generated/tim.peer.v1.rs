@@ -4132,14 +4132,14 @@ pub struct CarryRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CarryReply {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StreamItem {
-    #[prost(oneof = "stream_item::Item", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "stream_item::Item", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub item: ::core::option::Option<stream_item::Item>,
 }
 /// Nested message and enum types in `StreamItem`.
 pub mod stream_item {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Item {
         #[prost(message, tag = "1")]
         Ask(super::StreamAsk),
@@ -4157,6 +4157,13 @@ pub mod stream_item {
         Put(super::VirtualRoomState),
         #[prost(message, tag = "8")]
         Gone(super::StreamGone),
+        /// These need feature level 8, below which no room has an audience.
+        #[prost(message, tag = "9")]
+        AudienceAnnounce(super::AudienceAnnounce),
+        #[prost(message, tag = "10")]
+        AudienceNoted(super::AudienceNoted),
+        #[prost(message, tag = "11")]
+        AudienceCommit(super::AudienceCommit),
     }
 }
 /// A session's operation, sent to a node that hosts the room or should host it.
@@ -4416,6 +4423,49 @@ pub struct VirtualRoomState {
     /// Nodes that have subscribers.
     #[prost(string, repeated, tag = "7")]
     pub subscribers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AudienceCount {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub conversation: ::prost::bytes::Bytes,
+    /// 0 ends the subscription.
+    #[prost(uint32, tag = "2")]
+    pub sessions: u32,
+}
+/// The number of the sending node's sessions that attend these rooms, sent to all nodes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AudienceAnnounce {
+    #[prost(message, repeated, tag = "1")]
+    pub counts: ::prost::alloc::vec::Vec<AudienceCount>,
+    #[prost(bool, tag = "2")]
+    pub wants_reply: bool,
+}
+/// The sending node has noted an announcement of these rooms.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AudienceNoted {
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub conversations: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// One transaction of a room, from its home to a node whose sessions attend it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AudienceCommit {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub conversation: ::prost::bytes::Bytes,
+    /// The conversation's version after it.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// The entries that every member receives.
+    #[prost(message, repeated, tag = "3")]
+    pub entries: ::prost::alloc::vec::Vec<DeliverEntry>,
+    /// The accounts that have joined, left or been banned.
+    #[prost(string, repeated, tag = "4")]
+    pub concerned: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "5")]
+    pub changes_room: bool,
+    #[prost(bool, tag = "6")]
+    pub changes_pins: bool,
+    #[prost(bool, tag = "7")]
+    pub ends_audience: bool,
 }
 /// Generated client implementations.
 pub mod streams_client {
@@ -4744,6 +4794,9 @@ pub struct NodeSummaryReply {
     /// As in the node's status.
     #[prost(message, repeated, tag = "11")]
     pub advice: ::prost::alloc::vec::Vec<super::super::control::v1::Advice>,
+    /// For the verdict. Absent up to version 0.8.
+    #[prost(message, optional, tag = "12")]
+    pub status: ::core::option::Option<super::super::control::v1::StatusReply>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeProblem {
