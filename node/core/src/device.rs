@@ -278,6 +278,13 @@ impl DeviceList {
         }
     }
 
+    /// Turns the marked removals into ordinary ones.
+    pub(crate) fn unmark_removals(&mut self) {
+        for device in self.devices.values_mut() {
+            device.state = device.state.min(State::Removed);
+        }
+    }
+
     /// Combines the lists of two data centres. The order does not matter, except that the origins are this
     /// list's.
     #[must_use]

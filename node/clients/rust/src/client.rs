@@ -173,7 +173,7 @@ impl Client {
     }
 
     /// Returns whether the client has closed because another device or an administrator has removed this
-    /// device. Erase the account's data on it.
+    /// named device. Erase the account's data on it. An address's standby is not trusted with that.
     #[must_use]
     pub fn was_removed(&self) -> bool {
         self.login.was_removed()

@@ -90,8 +90,16 @@ impl Login {
         self
     }
 
-    pub(crate) fn note_removal(&self) {
-        self.is_removed.store(true, Ordering::Release);
+    /// Records that the server at `index` has reported a removal, unless that must not erase the device.
+    pub(crate) fn note_removal(&self, index: usize) {
+        let Some(keys) = &self.keys else { return };
+        // A standby belongs to another party, which must not be able to destroy the keys.
+        let is_for_standby = |credential: &String| credential.starts_with(login::STANDBY_PREFIX);
+        let is_at_standby = index == PARTNER || keys.get(login::CREDENTIAL).is_some_and(is_for_standby);
+        // The server gives unnamed clients an ID that several machines may share.
+        if keys.contains_key(login::DEVICE) && !is_at_standby {
+            self.is_removed.store(true, Ordering::Release);
+        }
     }
 
     pub(crate) fn was_removed(&self) -> bool {
@@ -288,6 +296,30 @@ async fn call_for_token(socket: &mut Socket) -> Option<TimResponse> {
             if response.id == Some(request.id) {
                 return Some(response);
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_named_device_at_its_own_server_learns_of_its_removal() {
+        let named = (login::DEVICE, "phone");
+        for (keys, index, is_removed) in [
+            (vec![named], 0, true),
+            (vec![named, (login::CREDENTIAL, "own")], 1, true),
+            (vec![named], PARTNER, false),
+            (vec![named, (login::CREDENTIAL, "tim-standby-1")], 0, false),
+            (vec![(login::EXTENSIONS, "1")], 0, false),
+        ] {
+            let owned = keys
+                .iter()
+                .map(|&(key, value)| (key.to_owned(), value.to_owned()));
+            let settings = Login::new(Some(owned.collect()));
+            settings.note_removal(index);
+            assert_eq!(settings.was_removed(), is_removed, "{keys:?} at {index}");
         }
     }
 }

@@ -301,6 +301,8 @@ impl LiveAccount {
     pub fn shared_between_hosts(mut self, created_ns: i64) -> Self {
         self.devices.sign_ons = SignOns::default();
         self.devices.origins = Origins::default();
+        // The other host must not be able to make a device erase its data.
+        self.devices.unmark_removals();
         Self {
             stamps: Stamps {
                 profile: self.stamps.profile,

@@ -269,7 +269,7 @@ async fn by_credential(
     (auth, token): (&TimAuth, &str),
     requester: Requester,
 ) -> Result<Authenticated, Error> {
-    if token.starts_with(standby_credentials::PREFIX) {
+    if token.starts_with(login::STANDBY_PREFIX) {
         return standby_credentials::authenticate(
             &accounts.runtime,
             &accounts.limits,

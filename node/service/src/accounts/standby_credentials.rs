@@ -21,8 +21,7 @@ use tim_node_runtime::databases::token_record::named_device;
 use tim_node_runtime::{Runtime, clock};
 use tim_store::{Guest, Host, SecurityStamp, Standby};
 use tim_wire::TimAuth;
-
-pub(super) const PREFIX: &str = "tim-standby-";
+use tim_wire::extension::login::STANDBY_PREFIX;
 
 /// What a credential states about its device.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,12 +47,12 @@ impl Claims {
             &self.signed_bytes(device),
         );
         let bytes = [&self.address.0[..], &self.login_ms.to_be_bytes(), tag.as_ref()].concat();
-        PREFIX.to_owned() + &URL_SAFE_NO_PAD.encode(bytes)
+        STANDBY_PREFIX.to_owned() + &URL_SAFE_NO_PAD.encode(bytes)
     }
 
     /// Returns the claims and their unverified tag.
     fn decode(token: &str) -> Option<(Self, [u8; 32])> {
-        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(PREFIX)?).ok()?;
+        let bytes = URL_SAFE_NO_PAD.decode(token.strip_prefix(STANDBY_PREFIX)?).ok()?;
         let (address, rest) = bytes.split_first_chunk()?;
         let (login_ms, tag) = rest.split_first_chunk()?;
         let claims = Self {

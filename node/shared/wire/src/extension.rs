@@ -64,6 +64,8 @@ pub mod login {
     pub const GAPS: &str = "tim.gaps";
     /// The `token` from `deviceCredential`, in place of a name and password. It needs the same [`DEVICE`].
     pub const CREDENTIAL: &str = "tim.credential";
+    /// The start of a [`CREDENTIAL`] for an address's standby.
+    pub const STANDBY_PREFIX: &str = "tim-standby-";
     /// With the value `1`, the [`DEVICE`] has data from an earlier login. The login then fails with
     /// `TIM-P260` if another device or an administrator has removed it since.
     pub const RETURNING: &str = "tim.returning";

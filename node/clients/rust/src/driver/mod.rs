@@ -182,7 +182,7 @@ impl Driver {
                 Ok(opened) => return Ok(self.adopt(opened)),
                 Err(error) if error.may_heal() => reason = error.to_string(),
                 Err(ConnectError::LoginRefused(rejection)) if rejection.is_device_removed() => {
-                    self.login.note_removal();
+                    self.login.note_removal(attempt.address);
                     return Err(CloseReason::ForcedLogout);
                 }
                 Err(error) => return Err(CloseReason::Lost(error.to_string())),

@@ -204,7 +204,7 @@ impl Driver {
         }
         hand_over_now(&self.events, &mut self.session.output.events);
         if self.session.output.is_device_removed {
-            self.login.note_removal();
+            self.login.note_removal(self.address);
         }
         self.session.output.forced_logout.then_some(Ended::ForcedLogout)
     }

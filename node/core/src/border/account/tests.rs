@@ -226,6 +226,26 @@ fn other_host_of_an_address_changes_only_profile_and_devices() {
 }
 
 #[test]
+fn other_host_of_an_address_can_remove_a_device_but_not_erase_it() {
+    use crate::device::{Constraints, Identity};
+
+    let none = std::collections::BTreeSet::new();
+    let constraints = Constraints {
+        used: &none,
+        reserved: &none,
+        online: &none,
+    };
+    let phone = Identity::explicit("phone", crate::id::DeviceClass(1), None).unwrap();
+    let mut theirs = created(3, "theirs").live().unwrap().clone();
+    theirs.devices.register(&phone, constraints, 10).unwrap();
+    theirs.devices.remove("phone", 20);
+    theirs.devices.mark_removed_by_other("phone");
+    assert!(theirs.devices.was_removed_by_other("phone"));
+    let shared = theirs.shared_between_hosts(5).devices;
+    assert!(shared.was_removed("phone") && !shared.was_removed_by_other("phone"));
+}
+
+#[test]
 fn domain_follows_the_additions_that_older_versions_read() {
     let name = Some(NameBinding::first([1; 32], 5));
     let older = created(1, "hash").with_name(name);
