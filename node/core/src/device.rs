@@ -188,12 +188,20 @@ impl DeviceList {
     /// registered since.
     #[must_use]
     pub fn was_removed_by_other(&self, id: &str) -> bool {
+        self.was_removed_by_other_since(id, i64::MIN)
+    }
+
+    /// Like [`Self::was_removed_by_other`], but ignores a removal before a time in Unix milliseconds.
+    #[must_use]
+    pub fn was_removed_by_other_since(&self, id: &str, since_ms: i64) -> bool {
+        let is_marked =
+            |device: &Device| device.state == State::RemovedByOther && device.changed_ms >= since_ms;
         let latest = self
             .devices
             .values()
             .filter(|device| device.identity.id == id)
             .max();
-        self.class_of(id).is_none() && latest.is_some_and(|device| device.state == State::RemovedByOther)
+        self.class_of(id).is_none() && latest.is_some_and(is_marked)
     }
 
     /// Returns the recorded login of a class's device in Unix milliseconds, unless it has been removed.

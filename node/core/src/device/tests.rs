@@ -147,6 +147,7 @@ fn only_a_marked_removal_makes_a_device_erase_its_data_and_only_until_its_next_l
     assert_eq!(list.find_credential(&[1; 32], &VERSION), Lookup::Revoked);
     let unmarked = list.clone();
     list.mark_removed_by_other("phone");
+    assert!(list.was_removed_by_other_since("phone", 10) && !list.was_removed_by_other_since("phone", 11));
     // Users are advised to change the password next.
     let revoked = AccessVersion {
         revocations: 2,

@@ -33,19 +33,22 @@ impl Accounts {
             return Ok(true);
         };
         let (owner, address) = ownership.lists(&self.runtime).await?;
-        let own = if *account == ownership.owner {
-            &owner
-        } else {
-            &address
-        };
-        let is_logout = caller.is_some() && own.class_of(id) == caller;
         let mut removals = Removals::of_device(id, &owner, &address);
-        if !is_logout && owner.was_removed(id) {
+        let (own, own_removals) = if *account == ownership.owner {
+            (&owner, &removals.of_owner)
+        } else {
+            (&address, &removals.of_address)
+        };
+        let identity = caller.and_then(|class| own.identity_of(class));
+        let is_logout = identity.is_some_and(|identity| identity.id == id);
+        // The caller may have another ID in the other list.
+        let is_own = is_logout || identity.is_some_and(|identity| own_removals.contains(&identity.id));
+        if !is_own && owner.was_removed(id) {
             // A device whose sign-on has ended still has its data.
             removals.of_owner.insert(id.to_owned());
         }
         let own_devices = is_logout.then_some(&owner);
-        self.remove_from_both(&ownership, &removals, account, own_devices, notice_of(is_logout))
+        self.remove_from_both(&ownership, &removals, account, own_devices, notice_of(is_own))
             .await?;
         self.jwt_logins.revocation.settle(&ownership.owner).await;
         let has_record = |list: &DeviceList| list.class_of(id).is_some() || list.was_removed(id);

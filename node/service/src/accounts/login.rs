@@ -202,7 +202,7 @@ async fn admit(
     ))
     .await;
     let (tenant, stamp_read, stamp, device) = access.and(loaded)?;
-    device.refuse_removed(auth)?;
+    device.refuse_removed(&accounts.runtime, auth)?;
     if let Some(token) = &token {
         token.check(&accounts.token_sessions, &device).await?;
     }

@@ -94,13 +94,20 @@ impl LoginDevice {
     }
 
     /// Fails if the login returns with data that its device must erase. Registering it would hide that.
-    pub(super) fn refuse_removed(&self, auth: &TimAuth) -> Result<(), Error> {
+    pub(super) fn refuse_removed(&self, runtime: &Runtime, auth: &TimAuth) -> Result<(), Error> {
         let option = auth.extend.as_ref().and_then(|extend| extend.get(RETURNING));
         let is_returning = option.is_some_and(|value| value == "1");
-        match self.explicit() {
-            Some((id, list)) if is_returning && list.was_removed_by_other(id) => Err(device_removed()),
-            _ => Ok(()),
+        // A rewind may have lost the login with which the device has started over under the same ID.
+        let rewound_ms = runtime
+            .databases
+            .rewind_epoch()
+            .cast_signed()
+            .saturating_mul(1_000);
+        let is_removed = |(id, list): (&str, &DeviceList)| list.was_removed_by_other_since(id, rewound_ms);
+        if is_returning && self.explicit().is_some_and(is_removed) {
+            return Err(device_removed());
         }
+        Ok(())
     }
 
     /// Returns whether it was removed after a time in Unix milliseconds, even if it has registered again.
