@@ -321,13 +321,16 @@ impl State {
         self.refresh().inspect_err(|_| self.store.unlock())
     }
 
-    /// Deletes all that the device has of its account. The handles stay open, and the next login is a new
-    /// device's.
+    /// Deletes all that the device has of its account, except the account's ID. The handles stay open, and
+    /// the next login is a new device's.
     pub(crate) fn erase(&mut self) -> Result<()> {
         self.lock()?;
         self.store.clear()?;
-        // A reader of the stored events continues after the last position that it has seen.
         self.account = Account {
+            // Without it, an app would register the account again instead of logging in.
+            id: std::mem::take(&mut self.account.id),
+            rewind_epoch: self.account.rewind_epoch,
+            // A reader of the stored events continues after the last position that it has seen.
             last_event: self.account.last_event,
             ..Account::default()
         };
@@ -341,7 +344,7 @@ impl State {
             live.update_pins(&Input::Reset);
         }
         self.distrust_all();
-        Ok(())
+        self.store.put(Kind::Account, Scope::default(), 0, &self.account)
     }
 
     pub(crate) fn sync_token(&self) -> Option<String> {

@@ -148,7 +148,8 @@ impl Messenger {
             .collect())
     }
 
-    /// Logs a device out. If it has encryption keys, call `remove_encryption_device` instead.
+    /// Logs a device out, and makes it erase its store. If it has encryption keys, call
+    /// `remove_encryption_device` instead.
     pub async fn remove_device(&self, id: String) -> Result<()> {
         Ok(self.core.link()?.client().remove_device(&id).await?)
     }

@@ -157,7 +157,7 @@ pub(super) async fn keys_password_and_deletion(mut world: World) {
     for limit in [u32::MAX, 0] {
         let removed = Messenger::open(other.config.clone()).await.unwrap();
         assert_eq!(removed.is_logged_in(limit).await, Ok(false));
-        assert_eq!(removed.account().await, Ok(None));
+        assert_eq!(removed.account().await, Ok(Some(alice.account.clone())));
         assert!(removed.conversations().snapshot().await.unwrap().is_empty());
         removed.close().await;
     }
