@@ -1,5 +1,6 @@
 //! Sets up this machine as a device of an account's encryption identity.
 
+use super::traces::DEVICE_FILE;
 use super::{Place, file_name, password};
 use crate::arguments::LoginArguments;
 use crate::failure::{Failure, Outcome};
@@ -66,7 +67,7 @@ pub(super) fn read_key(path: &Path) -> Outcome<Option<SavedKey>> {
 
 impl KeyFiles {
     pub(super) fn of(place: &Place, login: &LoginArguments) -> Self {
-        let device = || place.account_directory(&login.account).join("device.json");
+        let device = || place.account_directory(&login.account).join(DEVICE_FILE);
         let recovery = || format!("{}.recovery", file_name(&login.account)).into();
         Self {
             device: login.device_file.clone().unwrap_or_else(device),

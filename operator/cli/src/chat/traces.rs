@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use tim_catalogue::protocol::DEVICE_REMOVED;
 use tim_local::file::{FileError, remove_file, remove_folder};
 
+/// The default device's file in the account's directory.
+pub(super) const DEVICE_FILE: &str = "device.json";
 /// The subdirectory with the lines that wait for their recipients.
 pub(super) const KEPT_LINES: &str = "outbox";
 
@@ -20,18 +22,25 @@ pub(super) struct Traces {
 impl Traces {
     /// Deletes the keys and the waiting writes. A failure stops no other deletion.
     pub(super) fn erase_device(&self) -> Result<(), FileError> {
-        let results = [
-            remove_file(&self.device),
-            remove_file(&self.device.with_added_extension("outbox")),
-            remove_folder(&self.directory.join(KEPT_LINES)),
-        ];
-        results.into_iter().collect()
+        self.erase_keys()
+            .and(remove_folder(&self.directory.join(KEPT_LINES)))
+    }
+
+    fn erase_keys(&self) -> Result<(), FileError> {
+        remove_file(&self.device).and(remove_file(&self.device.with_added_extension("outbox")))
     }
 
     /// Also deletes the archived messages, and returns the failure that ends the command.
     pub(super) fn erase_removed(&self) -> Failure {
-        let archived = remove_folder(&self.directory.join(archive::DIRECTORY));
-        match self.erase_device().and(archived) {
+        let default = self.directory.join(DEVICE_FILE);
+        // The directory's messages also belong to the default device, which has not been removed.
+        let erased = if default != self.device && default.exists() {
+            self.erase_keys()
+        } else {
+            self.erase_device()
+                .and(remove_folder(&self.directory.join(archive::DIRECTORY)))
+        };
+        match erased {
             Ok(()) => Failure::new(
                 &DEVICE_REMOVED,
                 "this device was removed, so its keys and messages were erased",
@@ -39,6 +48,32 @@ impl Traces {
             .remedy("run tim chat again to log in as a new device"),
             Err(error) => Failure::new(&DEVICE_REMOVED, crate::failure::chain(&error))
                 .remedy("delete that file, which has the removed device's keys or messages"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn removal_of_a_second_device_spares_the_messages_of_the_default_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        for name in [KEPT_LINES, archive::DIRECTORY] {
+            std::fs::create_dir(path(name)).unwrap();
+        }
+        for name in [DEVICE_FILE, "phone.json"] {
+            std::fs::write(path(name), "{}").unwrap();
+        }
+        for (device, left) in [("phone.json", 3), (DEVICE_FILE, 0)] {
+            let traces = Traces {
+                directory: folder.path().to_owned(),
+                device: path(device),
+            };
+            assert_eq!(traces.erase_removed().code(), DEVICE_REMOVED.code);
+            assert!(!traces.device.exists());
+            assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), left);
         }
     }
 }
