@@ -36,7 +36,9 @@ pub(super) fn state(contact: &Contact) -> String {
         ContactState::Expired => "has not accepted in time; /invite creates a new invitation",
         ContactState::Accepting => "is being added",
         ContactState::Active => "is a private contact",
-        ContactState::Unreachable => "is unreachable: they have blocked you, or their mailbox has expired",
+        ContactState::Unreachable => {
+            "is unreachable: they have blocked you or deleted their account, or their mailbox has expired"
+        }
         ContactState::Ended => "is no longer a contact; exchange a new invitation",
     };
     let gap = if contact.incomplete {
