@@ -242,7 +242,8 @@ export class Connection {
     }
     const { payload } = frame;
     const acked = frame.command === Command.Ack ? payload.timType : undefined;
-    if (acked === Command.Logout && payload.n === "deviceRemoved") {
+    // A standby belongs to another party, which must not be able to destroy the keys.
+    if (acked === Command.Logout && payload.n === "deviceRemoved" && !this.atStandby) {
       this.close(new TimError("loggedOut", "TIM-P260 this device was removed from the account"));
     } else if (acked === Command.Logout) {
       this.#loggedOut(

@@ -54,7 +54,7 @@ test("a home that hangs is left for a standby with TLS, and never for one withou
   }
 });
 
-test("a logout at the standby names a new home, and opens no other session", async (context) => {
+test("a logout at the standby names a new home, erases nothing, and opens no other session", async (context) => {
   for (const [response, kind, timCode] of [
     [{ error: { code: 4115, info: "TIM-P214 log in at wss://new/tim" } }, "rejected", "TIM-P214"],
     [{ conversations: [] }, "loggedOut", undefined],
@@ -67,7 +67,7 @@ test("a logout at the standby names a new home, and opens no other session", asy
       socket.answer();
       let cause;
       client.on("state", ({ error }) => (cause = error));
-      socket.push([12], { timType: 20, ok: true });
+      socket.push([12], { timType: 20, ok: true, n: "deviceRemoved" });
       socket.drop();
       await until(() => connection.state === "closed");
       assert.deepEqual([cause.kind, cause.timCode, sockets.length], [kind, timCode, attempts]);

@@ -94,7 +94,9 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
   });
   const chat = new Chat(messenger, area, history);
   chat.client.on("rewind", showRewind);
-  chat.client.on("state", ({ error }) => {
+  chat.client.on("state", ({ state, error }) => {
+    // A standby's refusal only causes a reconnect.
+    if (state !== "closed") return;
     if (isDeviceRemoved(error)) chat.erasure = panels().then(({ eraseRemoved }) => eraseRemoved(chat, name));
   });
   prepare?.(chat);
