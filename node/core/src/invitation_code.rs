@@ -6,13 +6,9 @@
 use crate::id::AccountId;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// The most valid codes of the cluster, and of each tenant.
 pub const CODES_MAX: usize = 1_000;
-/// The most tenants that are noted as having codes.
-pub const ISSUERS_MAX: usize = 1_000;
 /// The most reservations, over all codes.
 const RESERVATIONS_MAX: usize = 256;
 /// After this time, another registration may settle a reservation.
@@ -73,24 +69,6 @@ pub struct Reservation {
     pub since_ms: i64,
 }
 
-/// A tenant's domain, and when its last code expires. The lists of codes are stored under keyed hashes, so
-/// only these entries lead to all of them.
-pub type Issuer = (String, i64);
-
-/// Notes that a tenant has a code, and drops the tenants whose codes have expired. Above [`ISSUERS_MAX`], it
-/// drops those that expire first.
-#[must_use]
-pub fn with_issuer(issuers: Vec<Issuer>, domain: &str, code: &Code) -> Vec<Issuer> {
-    let mut ends = BTreeMap::from_iter(issuers);
-    let end_ms = ends.entry(domain.to_owned()).or_default();
-    *end_ms = code.expires_ms.max(*end_ms);
-    let mut issuers = Vec::from_iter(ends);
-    issuers.retain(|(_, end_ms)| *end_ms > code.created_ms);
-    issuers.sort_by_key(|(_, end_ms)| Reverse(*end_ms));
-    issuers.truncate(ISSUERS_MAX);
-    issuers
-}
-
 /// A code and its uses. Times are in Unix milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Code {
@@ -105,7 +83,9 @@ pub struct Code {
 }
 
 impl Code {
-    fn is_valid(&self, now_ms: i64) -> bool {
+    /// Returns whether it is neither expired nor used up.
+    #[must_use]
+    pub fn is_valid(&self, now_ms: i64) -> bool {
         now_ms < self.expires_ms && self.used < self.uses_max
     }
 }

@@ -8,6 +8,7 @@ use crate::problem::Problem;
 use axum::Json;
 use axum::extract::RawQuery;
 use axum::http::StatusCode;
+use futures::future::{OptionFuture, join};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tim_core::invitation_code::Code;
@@ -63,7 +64,8 @@ pub(super) struct InvitationCodes {
     registration: &'static str,
     /// Oldest first, at most 1000.
     codes: Vec<InvitationCode>,
-    /// The tenants that may have codes of their own. Only with `domains=true`, and without a domain.
+    /// The tenants of `tenants.list`, and others with a valid code from feature level 8 or later. The search
+    /// ends after 1000. Only with `domains=true`, and without a domain.
     #[serde(skip_serializing_if = "Option::is_none")]
     domains: Option<Vec<String>>,
 }
@@ -140,14 +142,12 @@ pub(super) async fn list(
     let options = serde_urlencoded::from_str::<ListOptions>(&query.unwrap_or_default())
         .map_err(|_| Problem::field("domains", "must be true or false"))?;
     let accounts = &caller.service.accounts;
+    // A tenant's token always has a domain, so it learns of no other tenant.
+    let wants_domains = options.domains == Some(true) && tenant.is_none();
     let work = async {
-        // A tenant's token always has a domain, so it learns of no other tenant.
-        let domains = if options.domains == Some(true) && tenant.is_none() {
-            Some(accounts.domains_with_invitation_codes().await?)
-        } else {
-            None
-        };
-        Ok((accounts.invitation_codes(tenant.as_ref()).await?, domains))
+        let domains = OptionFuture::from(wants_domains.then(|| accounts.domains_with_invitation_codes()));
+        let (codes, domains) = join(accounts.invitation_codes(tenant.as_ref()), domains).await;
+        Ok((codes?, domains.transpose()?))
     };
     let (codes, domains) = caller.read("list_invitation_codes", work).await?;
     let config = &caller.service.runtime.config;

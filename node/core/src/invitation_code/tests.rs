@@ -95,23 +95,3 @@ proptest! {
         }
     }
 }
-
-#[test]
-fn issuer_stays_until_its_last_code_expires() {
-    let code = Code {
-        hash: CodeHash::of("code"),
-        note: String::new(),
-        created_ms: 10,
-        expires_ms: 20,
-        uses_max: 1,
-        used: 0,
-        reservations: Vec::new(),
-    };
-    let issuer = |domain: &str, end_ms: i64| (domain.to_owned(), end_ms);
-    let before = vec![issuer("expired", 10), issuer("shop", 30)];
-    assert_eq!(with_issuer(before.clone(), "shop", &code), [issuer("shop", 30)]);
-    assert_eq!(
-        with_issuer(before, "bank", &code),
-        [issuer("shop", 30), issuer("bank", 20)]
-    );
-}

@@ -8,13 +8,10 @@ use super::requester::Secret;
 use super::{Accounts, Requester};
 use crate::error::Error;
 use crate::tenants::limits::require_listed;
-use std::collections::BTreeSet;
 use tim_catalogue::administration::{NO_SUCH_INVITATION_CODE, TOO_MANY_INVITATION_CODES};
 use tim_catalogue::protocol::{INVITATION_CODE_BUSY, INVITATION_CODE_INVALID};
 use tim_core::id::AccountId;
-use tim_core::invitation_code::{
-    CODES_MAX, Code, CodeHash, Codes, Issuer, Refusal, Reservation, new_code, with_issuer,
-};
+use tim_core::invitation_code::{CODES_MAX, Code, CodeHash, Codes, Refusal, Reservation, new_code};
 use tim_core::tenant::Tenant;
 use tim_node_runtime::{clock, random};
 use tim_store::{Account, Created};
@@ -84,11 +81,6 @@ impl Accounts {
             used: 0,
             reservations: Vec::new(),
         };
-        // First, so that a failure leaves no code that the list of all tenants misses.
-        if let Some(tenant) = tenant {
-            let note = |issuers: Vec<Issuer>| with_issuer(issuers, tenant.as_str(), &code);
-            self.runtime.databases.change_code_issuers(&note).await?;
-        }
         if !self.runtime.databases.add_invitation_code(tenant, &code).await? {
             let detail = format!("{CODES_MAX} invitation codes are valid already");
             return Err(Error::refused(
@@ -119,11 +111,9 @@ impl Accounts {
     /// Returns the tenants that may have valid codes, sorted.
     #[crate::boxed]
     pub async fn domains_with_invitation_codes(&self) -> Result<Vec<String>, Error> {
-        let mut issuers = self.runtime.databases.code_issuers().await?;
         let now_ms = clock::wall_ms();
-        issuers.retain(|(_, end_ms)| *end_ms > now_ms);
-        let mut domains = BTreeSet::from_iter(issuers.into_iter().map(|(domain, _)| domain));
-        // Version 0.8 noted no issuers.
+        let mut domains = self.runtime.databases.domains_with_codes(now_ms).await?;
+        // The codes from before level 8 do not name their tenant.
         for tenant in &self.runtime.config.tenants.list {
             domains.insert(tenant.domain.clone());
         }
@@ -157,11 +147,6 @@ impl Accounts {
             .databases
             .change_invitation_codes(Some(tenant), &clear)
             .await?;
-        let remove = |mut issuers: Vec<Issuer>| {
-            issuers.retain(|(domain, _)| domain != tenant.as_str());
-            issuers
-        };
-        self.runtime.databases.change_code_issuers(&remove).await?;
         Ok(())
     }
 

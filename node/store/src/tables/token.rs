@@ -23,7 +23,7 @@ use crate::sql::transaction::Transaction;
 use crate::sql::withdrawal::Withdrawal;
 
 pub use crate::sql::withdrawal::BOT_WEBHOOKS_ID;
-pub use lists::{BotWebhook, CODE_ISSUERS_ID, change_items, invitation_codes_id, list_items};
+pub use lists::{BotWebhook, change_items, domains_with_codes, invitation_codes_id, list_items};
 
 /// Returns the cell that holds a token's encrypted owner.
 pub(super) fn owner_of<'a>(keys: &'a [&'a RowKey]) -> Place<'a> {

@@ -1,6 +1,6 @@
 //! Bots' webhooks and invitation codes keep their content when they move from one row to a row each.
 
-use tim_core::id::{AccountId, Epoch};
+use tim_core::id::{AccountId, Epoch, Slot};
 use tim_core::invitation_code::{Code, CodeHash, Codes};
 use tim_core::placement;
 use tim_core::tenant::Tenant;
@@ -14,6 +14,7 @@ use crate::support::{CLUSTER, EPOCH, Engine, Fresh, account, database_name, on_e
 on_every_engine!(
     concurrent_additions_to_a_packed_list_lose_no_item,
     list_moves_into_rows_during_a_copy,
+    valid_codes_name_their_tenant_from_level_8,
     rows_are_readable_without_the_rotated_key,
 );
 
@@ -111,6 +112,26 @@ async fn list_moves_into_rows_during_a_copy(engine: Engine) {
     assert_eq!(numbers(&target, Epoch(2), id).await, [1, 2]);
     token::change_items(&target, Epoch(2), id, &revoke).await.unwrap();
     assert_eq!(rows().await, "1");
+}
+
+async fn valid_codes_name_their_tenant_from_level_8(engine: Engine) {
+    let fresh = Fresh::new(engine).await;
+    let of = |domain: &str| invitation_codes_id(Some(&Tenant::new(domain)));
+    add(&fresh.node().await, &of("older"), 1).await;
+    let database = fresh.newest_node().await;
+    for id in [invitation_codes_id(None), of(""), of("shop")] {
+        add(&database, &id, 2).await;
+    }
+    // A code without uses is used up.
+    add(&database, &of("used"), 0).await;
+    for (now_ms, expected) in [(1, vec!["", "shop"]), (2, Vec::new())] {
+        let (domains, next) = token::domains_with_codes(&database, EPOCH, Slot(0), now_ms)
+            .await
+            .unwrap();
+        assert_eq!(Vec::from_iter(domains), expected);
+        assert_eq!(next, Slot(placement::SLOT_COUNT));
+    }
+    assert_eq!(numbers(&database, EPOCH, &of("shop")).await, [2]);
 }
 
 async fn rows_are_readable_without_the_rotated_key(engine: Engine) {

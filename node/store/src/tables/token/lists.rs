@@ -3,17 +3,21 @@
 //! In old data, a list is *packed* into one row of `tim_token`. The items' rows are in the
 //! same slot, so one transaction moves them, and a list is never in both places. The emptied row stays as the
 //! list's lock.
+//!
+//! A list's key is a keyed hash, so from [`DOMAIN_LEVEL`] on the row of a tenant's code also holds the domain.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tim_core::id::{AccountId, Epoch};
-use tim_core::invitation_code::{Code, Issuer};
+use tim_core::feature::FeatureLevel;
+use tim_core::id::{AccountId, Epoch, Slot};
+use tim_core::invitation_code::{CODES_MAX, Code};
 use tim_core::journal::Kind;
 use tim_core::tenant::Tenant;
 
 use super::{TokenRow, lock_token, read_token, token_key, write_token};
+use crate::sql::contents::{Fields, unless_damaged};
 use crate::sql::entity::{BOT_WEBHOOK, INVITATION_CODE, TOKEN};
 use crate::sql::error::StoreError;
 use crate::sql::fence::Access;
@@ -26,15 +30,74 @@ use crate::sql::store::Database;
 use crate::sql::transaction::Transaction;
 use crate::sql::withdrawal::Withdrawal;
 
+const DOMAIN_LEVEL: FeatureLevel = FeatureLevel(8);
+/// Precedes the domain in the ID of a tenant's codes.
+const TENANT_CODES: &str = "invitation codes of ";
+/// The rows that one step of [`domains_with_codes`] reads. Several full lists may share a slot.
+const CODES_PER_STEP: usize = 4 * CODES_MAX;
+
 /// Returns the ID that places a tenant's codes, or with `None` the cluster's.
 #[must_use]
 pub fn invitation_codes_id(tenant: Option<&Tenant>) -> Vec<u8> {
-    let suffix = tenant.map(|tenant| format!(" of {}", tenant.as_str()));
-    format!("invitation codes{}", suffix.unwrap_or_default()).into_bytes()
+    match tenant {
+        Some(tenant) => format!("{TENANT_CODES}{}", tenant.as_str()).into_bytes(),
+        None => b"invitation codes".to_vec(),
+    }
 }
 
-/// The ID that places the list of tenants with codes.
-pub const CODE_ISSUERS_ID: &[u8] = b"tenants with invitation codes";
+/// Returns the domain if `id` places a tenant's codes.
+fn domain_of(id: &[u8]) -> Option<&str> {
+    std::str::from_utf8(id).ok()?.strip_prefix(TENANT_CODES)
+}
+
+/// Returns the domains of valid codes in some slots that begin with `from`, and the slot to continue with.
+/// It misses the codes that were last written below level 8.
+pub async fn domains_with_codes(
+    database: &Database,
+    epoch: Epoch,
+    from: Slot,
+    now_ms: i64,
+) -> Result<(BTreeSet<String>, Slot), StoreError> {
+    let read = database.transact(Access::Read, async |transaction| {
+        let until = transaction.admit_rest_of_range(from, epoch, Access::Read).await?;
+        transaction.order_by_index().await?;
+        let text = format!(
+            "SELECT slot, list, code, sealed FROM tim_invitation_code WHERE slot >= ? AND slot < ? \
+             ORDER BY slot, list, code LIMIT {CODES_PER_STEP}"
+        );
+        let rows: Vec<(Slot, RowKey, RowKey, Vec<u8>)> = transaction
+            .query(INVITATION_CODE.select(), &text, params![from, until])
+            .await?;
+        Ok((rows, until))
+    });
+    let (rows, until) = read.await?;
+    // The limit may have cut the last slot, so the next step reads it again.
+    let next = match rows.get(CODES_PER_STEP - 1) {
+        Some((last, ..)) => Slot(last.0.max(from.0 + 1)),
+        None => until,
+    };
+    let mut domains = BTreeSet::new();
+    for (_, list, key, sealed) in rows {
+        let domain = domain_if_valid(database, &[&list, &key], sealed, now_ms);
+        domains.extend(unless_damaged(domain)?.flatten());
+    }
+    Ok((domains, next))
+}
+
+fn domain_if_valid(
+    database: &Database,
+    keys: &[&RowKey],
+    sealed: Vec<u8>,
+    now_ms: i64,
+) -> Result<Option<String>, StoreError> {
+    let plain = database.open_sealed(place(&INVITATION_CODE, keys), sealed)?;
+    let mut fields = Fields(&plain);
+    let undecodable = |_| database.undecodable(&INVITATION_CODE);
+    let item: Option<(u64, Code)> = fields.required().map_err(undecodable)?;
+    let domain: Option<String> = fields.added().map_err(undecodable)?;
+    let is_valid = item.is_some_and(|(_, code)| code.is_valid(now_ms));
+    Ok(domain.filter(|_| is_valid))
+}
 
 /// A bot's endpoint, and the key of its signatures. It is stored with postcard, so its fields are fixed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,15 +138,6 @@ impl Item for Code {
             hash: self.hash,
             used,
         })
-    }
-}
-
-impl Item for Issuer {
-    const TABLE: &'static Table = &INVITATION_CODE;
-    const ID: fn(&Self) -> &[u8] = |(domain, _)| domain.as_bytes();
-
-    fn withdrawal(&self, _: &[u8], _: Option<&Self>) -> Option<Withdrawal> {
-        None
     }
 }
 
@@ -187,10 +241,16 @@ async fn write_items<T: Item>(
     items: &[T],
 ) -> Result<(), StoreError> {
     let (slot, list) = token_key(&transaction.database, id);
+    let domain = domain_of(id).filter(|_| transaction.database.features().level() >= DOMAIN_LEVEL);
     let row = |key: RowKey, item: Option<(u64, &T)>, version| {
-        let sealed = transaction
-            .database
-            .encrypt(place(T::TABLE, &[&list, &key]), &item)?;
+        let keys = [&list, &key];
+        let cell = place(T::TABLE, &keys);
+        // A deletion's marker must not keep an erased tenant's domain.
+        let sealed = if domain.is_some() && item.is_some() {
+            transaction.database.encrypt(cell, &(item, domain))?
+        } else {
+            transaction.database.encrypt(cell, &item)?
+        };
         let [list, key, sealed] = [list.to_vec(), key.to_vec(), sealed].map(Cell::Bytes);
         let [slot, version] = [slot.0.into(), version].map(Cell::Number);
         Ok::<_, StoreError>(vec![slot, list, key, sealed, version])

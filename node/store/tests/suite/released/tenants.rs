@@ -159,13 +159,6 @@ impl Released {
             let verdict = codes.check(&CodeHash::of(&self.facts[name]), FIXTURE_DAY.end);
             assert_eq!(verdict.is_ok(), is_valid, "{name}");
         }
-        if self.level >= 8 {
-            let (database, epoch) = self.place(token::CODE_ISSUERS_ID);
-            let issuers: Vec<(String, i64)> = token::list_items(&database, epoch, token::CODE_ISSUERS_ID)
-                .await
-                .unwrap();
-            self.count("tim_invitation_code", issuers.len());
-        }
     }
 
     async fn check_lists_move_into_rows(&mut self) {
