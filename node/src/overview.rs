@@ -433,6 +433,7 @@ fn latest_repartition(node: &Layers) -> Option<RepartitionOverview> {
             detail: report.observed().to_owned(),
             remedy: Some(report.cause().remedy.to_owned()),
         }),
+        copied_percent: repartition::copied_percent(&latest.progress.phase, &status),
         id: status.operation_id,
         operation: status.operation,
         phase: status.phase,

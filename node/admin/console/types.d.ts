@@ -110,6 +110,7 @@ export interface Repartition {
   source: string;
   target: string;
   percent: number;
+  copiedPercent: number;
   rowsCopied: number;
   rowsEstimated: number;
   rowsPerSecond: number;

@@ -137,12 +137,12 @@ function progress(repartition) {
   const { rowsCopied, rowsEstimated, rowsPerSecond, rowsPerSecondLimit, etaSeconds, rollbackSeconds } = repartition;
   const bar = element("progress", "");
   bar.max = 100;
-  bar.value = repartition.percent;
+  bar.value = repartition.copiedPercent;
   bar.setAttribute("aria-labelledby", "repartition-title");
   const estimate = rowsEstimated > rowsCopied ? ` of about ${integer(rowsEstimated)}` : "";
   const limit = rowsPerSecondLimit === null ? "" : ` (limit ${integer(rowsPerSecondLimit)})`;
   const facts = [
-    fact("Copied", `${repartition.percent}%`),
+    fact("Copied", `${repartition.copiedPercent}%`),
     fact("Rows copied", integer(rowsCopied) + estimate),
     fact("Rows per second", integer(rowsPerSecond) + limit),
   ];

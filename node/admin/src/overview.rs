@@ -283,8 +283,10 @@ pub struct RepartitionOverview {
     pub source: String,
     /// Database that the slots move to.
     pub target: String,
-    /// The percentage of rows copied. It reaches 100 when the copy is complete.
+    /// Overall progress, from 0 to 100.
     pub percent: u32,
+    /// The percentage of rows copied. It reaches 100 when the copy is complete.
+    pub copied_percent: u32,
     /// Rows copied so far.
     pub rows_copied: u64,
     /// Estimated number of rows to copy; 0 until the copy begins.

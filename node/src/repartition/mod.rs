@@ -31,7 +31,7 @@ pub(crate) use driver::{Driver, drive};
 pub(crate) use measurements::Recorders;
 pub(crate) use planning::{Operation, Request};
 pub(crate) use requests::{cancel, estimate, start, update};
-pub(crate) use status::{cause_of, running_statuses, status_of};
+pub(crate) use status::{cause_of, copied_percent, running_statuses, status_of};
 
 use tim_core::control::Repartition;
 use tim_core::repartition::Config;

@@ -71,7 +71,12 @@ fn describe(held: &Repartition, measured: Option<Measurements>, coordinator: Opt
         until: plan.until.0,
         source_database: plan.source.as_str().to_owned(),
         target_database: plan.target.as_str().to_owned(),
-        percent: percent(&progress.phase, rows_copied, rows_estimated),
+        percent: percent(
+            &progress.phase,
+            rows_copied,
+            rows_estimated,
+            measured.rows_verified,
+        ),
         rows_copied,
         rows_estimated,
         rows_verified: match progress.phase {
@@ -144,11 +149,31 @@ pub(super) fn phase_name(phase: &Phase) -> (&'static str, u64) {
     }
 }
 
-/// Returns the progress of the copy, as `tim repartition` shows it.
-fn percent(phase: &Phase, copied: u64, total: u64) -> u32 {
+/// Returns the overall progress. The copy fills 5 to 60, and the verification 60 to 85.
+fn percent(phase: &Phase, copied: u64, total: u64, verified: u64) -> u32 {
+    let share = |rows: u64, width: u64| u32::try_from(width * rows.min(total) / total.max(1)).unwrap_or(0);
+    match phase {
+        Phase::Marking => 5,
+        Phase::Copying => 5 + share(copied, 55),
+        Phase::CatchingUp => 60,
+        Phase::Verifying => 60 + share(verified, 25),
+        Phase::ReadyToCutOver | Phase::CuttingOver => 85,
+        Phase::Publishing | Phase::Switched => 90,
+        Phase::ClosingWindow | Phase::Joining | Phase::Dividing | Phase::Cleaning => 95,
+        Phase::Completed => 100,
+        Phase::Preparing
+        | Phase::Undoing(_)
+        | Phase::Ended(_)
+        | Phase::RollingBack(_)
+        | Phase::RolledBack => 0,
+    }
+}
+
+/// Returns the progress of the copy alone, as `tim repartition` shows it.
+pub(crate) fn copied_percent(phase: &Phase, status: &Status) -> u32 {
     match phase {
         Phase::Preparing | Phase::Marking | Phase::Copying | Phase::Undoing(_) | Phase::Ended(_) => {
-            tim_status::copying_percent(copied, total)
+            tim_status::copying_percent(status.rows_copied, status.rows_estimated)
         }
         _ => 100,
     }
@@ -177,11 +202,14 @@ mod tests {
     }
 
     #[test]
-    fn percent_is_the_share_of_rows_and_100_only_after_the_copy() {
-        assert_eq!(copying(|_, _| {}).percent, 40);
-        assert_eq!(copying(|_, measured| measured.rows_estimated = 10).percent, 99);
-        let catching_up = copying(|held, _| held.progress.phase = Phase::CatchingUp);
-        assert_eq!(catching_up.percent, 100);
+    fn copied_percent_is_the_share_of_rows_and_100_only_after_the_copy() {
+        let running = copying(|_, _| {});
+        assert_eq!(copied_percent(&Phase::Copying, &running), 40);
+        let underestimated = copying(|_, measured| measured.rows_estimated = 10);
+        assert_eq!(copied_percent(&Phase::Copying, &underestimated), 99);
+        let copied = copying(|held, _| held.progress.phase = Phase::CatchingUp);
+        assert_eq!(copied_percent(&Phase::CatchingUp, &copied), 100);
+        assert_eq!(copied.percent, 60, "a script may take 100 for the end");
     }
 
     #[test]

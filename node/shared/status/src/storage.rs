@@ -194,7 +194,7 @@ pub struct Repartition {
     pub until: u32,
     pub source_database: String,
     pub target_database: String,
-    /// The percentage of rows copied. It reaches 100 when the copy is complete.
+    /// Progress over all phases.
     pub percent: u32,
     pub rows_copied: u64,
     /// 0 until the copy begins.
