@@ -201,7 +201,7 @@ pub(super) async fn mute(
 
 /// Lifts an account's ban from a room. Has no effect if it is not banned.
 ///
-/// The account does not become a member, and is not notified.
+/// The account does not become a member, and gets no notice. It needs feature level 8.
 #[utoipa::path(delete, path = "/api/v1/rooms/{room}/banned/{account}", tag = "moderation",
     operation_id = "liftRoomBan", params(("room" = RoomRef, Path, description = "Room ID."), ("account" = AccountRef, Path, description = "Account ID.")),
     responses((status = 204, description = "The account is not banned."), OrProblem))]

@@ -19,6 +19,7 @@ use tim_catalogue::administration::AGAINST_THE_RULES;
 use tim_core::conversation::{
     Audience, Operation, Refusal, RoomBody, RoomConfiguration, RoomMute, RoomOperation, Standing,
 };
+use tim_core::feature::FeatureLevel;
 use tim_core::id::{AccountId, ContentHash, Mid, RoomId};
 use tim_core::placement;
 use tim_node_runtime::clock;
@@ -32,6 +33,8 @@ use tim_wire::{ErrorCode, Tid, TimMessage};
 const MUTE_SECONDS_MAX: i64 = 100 * 365 * 86_400;
 /// Removals that are in flight while a room is deleted: enough for a group commit.
 const REMOVALS_AT_ONCE: usize = 64;
+/// From this level on, every home takes the system's kick for the end of a ban.
+const LIFT_BAN_LEVEL: FeatureLevel = FeatureLevel(8);
 
 pub(super) enum Request {
     Mute {
@@ -149,6 +152,11 @@ impl Service {
         let row = self.runtime.databases.room_member(room, account).await?;
         if !row.is_some_and(|row| row.standing.is_banned()) {
             return Ok(());
+        }
+        if self.runtime.databases.store().features().level() < LIFT_BAN_LEVEL {
+            let detail = "a ban can be lifted only at feature level 8: add the account to the room, \
+                or finish the upgrade and remove upgrade.hold_feature_level";
+            return Err(Error::refused(ErrorCode::Interface, &AGAINST_THE_RULES, detail));
         }
         let system = Principal::system();
         self.moderate(&system, (room, account), RoomOperation::Kick, Bytes::new())

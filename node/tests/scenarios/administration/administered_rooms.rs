@@ -221,6 +221,18 @@ async fn rooms_are_created_joined_transferred_and_deleted() {
 }
 
 #[tim_macros::scenario]
+async fn ban_is_not_lifted_while_older_nodes_may_run() {
+    let it = Administered::start(1, "[upgrade]\nhold_feature_level = 7").await;
+    let [alice, bob] = [it.register("alice").await, it.register("bob").await];
+    let founding = json!({"founder": alice, "topic": "plans"});
+    let (_, made) = it.api("POST", "/rooms", founding).await;
+    let ban = format!("/rooms/{}/banned/{bob}", made["room"].as_str().unwrap());
+    assert_eq!(it.api("PUT", &ban, Value::Null).await.0, 204);
+    let (_, refusal) = it.api("DELETE", &ban, Value::Null).await;
+    assert!(refusal.to_string().contains("feature level 8"), "{refusal}");
+}
+
+#[tim_macros::scenario]
 async fn calls_have_the_permissions_of_the_account() {
     let people = People::online("").await;
     let [alice, bob, carol] = people.ids.clone();
