@@ -323,12 +323,17 @@ fn health(snapshot: &Snapshot) -> Health {
 fn listed(snapshot: &Snapshot, known: &[NodeOverview]) -> Vec<NodeOverview> {
     let rows = snapshot.nodes.iter().map(|node| {
         let row = known.iter().find(|row| row.name == node.name);
-        row.cloned().unwrap_or_else(|| NodeOverview {
+        let mut row = row.cloned().unwrap_or_else(|| NodeOverview {
             name: node.name.clone(),
             state: "unreachable",
             leader: false,
             summary: None,
-        })
+        });
+        // Only the operator or supervisor has heard from it.
+        if row.summary.is_none() && node.reply.is_some() {
+            row.state = "joining";
+        }
+        row
     });
     rows.collect()
 }

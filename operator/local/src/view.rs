@@ -51,13 +51,12 @@ impl NodeView {
             wanted: self.wanted,
             pid: self.pid(),
             present: self.running,
-            pod_ready: false,
             runs_for: self.runs_for(),
             start_failure: record.and_then(|record| record.start_failure.clone()),
             client_url: record.map(|record| record.client_url()),
             admin_url: record.map(|record| record.admin_url()),
             reply: self.reply.clone(),
-            silent_seconds: None,
+            ..NodeObservation::default()
         }
     }
 

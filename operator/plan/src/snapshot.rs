@@ -12,8 +12,12 @@ use tim_crds::labels::ANNOTATION_PAUSE;
 use tim_status::snapshot::{ConditionObservation, Controller, NodeObservation, Snapshot};
 
 /// Returns the snapshot of a cluster whose operator or supervisor runs.
-pub fn of(cluster: &TimCluster, nodes: Vec<NodeObservation>) -> Snapshot {
+pub fn of(cluster: &TimCluster, mut nodes: Vec<NodeObservation>) -> Snapshot {
     let status = cluster.status.clone().unwrap_or_default();
+    for node in &mut nodes {
+        let stored = status.nodes.iter().find(|stored| stored.name == node.name);
+        node.joining = stored.is_some_and(|stored| stored.state == NodeState::Joining);
+    }
     let annotations = cluster.metadata.annotations.as_ref();
     let pause = annotations.and_then(|annotations| annotations.get(ANNOTATION_PAUSE));
     let databases = status.databases.iter();

@@ -9,7 +9,7 @@ pub use replies::{map_recency, recency};
 
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use tim_proto::control::v1::{StatusReply, StatusRequest};
+use tim_proto::control::v1::{NodeState, StatusReply, StatusRequest};
 
 /// A node that has received no snapshot for this long no longer relies on its findings. The operator sends
 /// one every 10 s.
@@ -60,6 +60,8 @@ pub struct NodeObservation {
     pub pid: Option<u32>,
     /// Whether its process or pod exists.
     pub present: bool,
+    /// Whether it was joining when the operator or supervisor last polled it.
+    pub joining: bool,
     /// Whether Kubernetes counts its pod as ready.
     #[serde(skip)]
     pub pod_ready: bool,
@@ -132,6 +134,14 @@ impl Snapshot {
         if age > AGE_MAX {
             self.drop_findings();
         }
+        // A node replies to the CLI before it has joined gossip, which is the only way to it from here.
+        for node in self.nodes.iter_mut().filter(|node| node.joining && node.present) {
+            node.reply = Some(StatusReply {
+                state: NodeState::Joining.into(),
+                uptime_seconds: node.runs_for.unwrap_or_default().as_secs(),
+                ..StatusReply::default()
+            });
+        }
         for (name, reply) in known {
             // The control group may still list a node that was removed on purpose.
             if reply.is_none() {
@@ -166,6 +176,7 @@ impl Snapshot {
         self.nodes.retain(|node| node.wanted);
         for node in &mut self.nodes {
             node.present = true;
+            node.joining = false;
             node.start_failure = None;
         }
     }

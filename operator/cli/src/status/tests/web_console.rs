@@ -3,6 +3,7 @@
 use super::healthy;
 use crate::status::{Observation, Verdict};
 use std::time::Duration;
+use tim_proto::control::v1::NodeState;
 use tim_status::snapshot::{ConditionObservation, KnownNodes, Snapshot};
 use tim_status::verdict::{self, Assessment};
 
@@ -53,6 +54,22 @@ fn old_snapshot_keeps_the_wanted_nodes_and_loses_its_findings() {
     // It had only just started when the operator stopped.
     observed.nodes[2].reply = None;
     observed.nodes[2].runs_for = Some(Duration::ZERO);
+    let reason = in_console(&observed, TEN_MINUTES).reason;
+    assert_eq!(reason, "1 of 3 nodes is not responding: chat-2");
+}
+
+#[test]
+fn node_that_is_slow_to_join_gossip_is_progress_while_the_controller_hears_it() {
+    let mut observed = healthy();
+    let slow = &mut observed.nodes[2];
+    slow.joining = true;
+    slow.runs_for = Some(Duration::from_secs(30));
+    slow.reply.as_mut().unwrap().set_state(NodeState::Joining);
+    let in_cli = verdict::judge(&observed);
+    assert_eq!(in_cli.verdict, Verdict::Progressing);
+
+    observed.nodes[2].reply = None;
+    assert_eq!(in_console(&observed, Duration::ZERO), in_cli);
     let reason = in_console(&observed, TEN_MINUTES).reason;
     assert_eq!(reason, "1 of 3 nodes is not responding: chat-2");
 }
