@@ -172,6 +172,10 @@ test("a moderator works through reports, and each token gets its own part", asyn
   await expect(tab.at("#page button, nav a:text('Reports')")).toHaveCount(0);
   await switchToken(tab, cluster.tokens?.operate);
   await expect(tab.at("#page button")).toHaveText(["Rename", "Log out", "Ban account"]);
+  await go(tab, "Rooms");
+  await press(tab, "Create room");
+  await expect(tab.at("dialog option")).toHaveText(["Open to every account"]);
+  await pick(tab, "Cancel");
   await go(tab, "Invitation codes");
   await expect(tab.at("#page [data-label=Tenant]")).toHaveText(["shop"]);
   await act(tab, "Revoke");

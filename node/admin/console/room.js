@@ -13,7 +13,7 @@ import { linkTo, namedAccount, PAGE_SIZE, subjectOf, table } from "./lists.js";
 /** Changes that give an account access to messages need a higher role than their routes. */
 export const mayGrantAccess = () => permissions()?.role === "admin";
 
-export const NO_PRIVATE_MEMBERS =
+const NO_PRIVATE_MEMBERS =
   "Your role cannot add members to a private room, because they could read its messages. Its owner can.";
 
 /** Mutes are found by reading the members, this many per request. */

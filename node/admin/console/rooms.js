@@ -6,7 +6,12 @@ import { card, element, hashOf, isolated } from "./dom.js";
 import { findAccount, searchableList } from "./find.js";
 import { integer, time } from "./format.js";
 import { domainCell, linkTo } from "./lists.js";
-import { mayGrantAccess, NO_PRIVATE_MEMBERS, roomStatus } from "./room.js";
+import { mayGrantAccess, roomStatus } from "./room.js";
+
+/** @type {[string, string]} */
+const PRIVATE = ["private", "Needs approval"];
+/** @type {[string, string]} */
+const PUBLIC = ["public", "Open to every account"];
 
 /** @type {View} */
 export async function roomsView({ domain }) {
@@ -19,11 +24,8 @@ export async function roomsView({ domain }) {
       {
         name: "access",
         label: "Joining",
-        hint: mayGrantAccess() ? undefined : NO_PRIVATE_MEMBERS,
-        options: [
-          ["private", "Needs approval"],
-          ["public", "Open to every account"],
-        ],
+        hint: mayGrantAccess() ? undefined : "A private room needs the admin role, which can add its members.",
+        options: mayGrantAccess() ? [PRIVATE, PUBLIC] : [PUBLIC],
       },
     ],
     body: async ({ topic, name, domain, access, choice }) => ({
