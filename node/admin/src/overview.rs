@@ -161,7 +161,7 @@ pub struct NodeOverview {
     pub state: &'static str,
     /// Whether the node leads the control group.
     pub leader: bool,
-    /// Null if the node is unreachable.
+    /// Null if the node is unreachable, or has only begun to join.
     pub summary: Option<NodeSummary>,
 }
 

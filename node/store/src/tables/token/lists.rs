@@ -4,7 +4,7 @@
 //! same slot, so one transaction moves them, and a list is never in both places. The emptied row stays as the
 //! list's lock.
 //!
-//! A list's key is a keyed hash, so from [`DOMAIN_LEVEL`] on the row of a tenant's code also holds the domain.
+//! A list's key is a keyed hash, so from [`DOMAIN_LEVEL`] on a tenant's code also holds the domain.
 
 use std::collections::{BTreeMap, BTreeSet};
 
