@@ -167,7 +167,7 @@ impl Service {
             }
         }
         Err(Error::not_for_guests(
-            "the token's guest claim does not name this room: get a token that does",
+            "the token's tim_guest claim does not name this room: get a token that does",
         ))
     }
 

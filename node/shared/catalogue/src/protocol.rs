@@ -697,9 +697,9 @@ causes! {
         name: "not_for_guests",
         reason: "NotForGuests",
         what: "A guest cannot make this request.",
-        why: "A token with a guest claim can only attend and read the rooms that it names.",
+        why: "A token with a tim_guest claim can only attend and read the rooms that it names.",
         meaning: "Nothing changed.",
-        remedy: "name the room in the token's guest claim, or log in with an account",
+        remedy: "name the room in the token's tim_guest claim, or log in with an account",
         severity: Stays,
     }
 

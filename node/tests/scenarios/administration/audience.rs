@@ -114,7 +114,7 @@ impl Class {
 }
 
 fn guest_of(room: &str) -> TimAuth {
-    backend::login_with(json!({"guest": [room], "exp": FAR_FUTURE}))
+    backend::login_with(json!({"tim_guest": [room], "exp": FAR_FUTURE}))
 }
 
 fn attend(name: &str) -> TimRequest {
@@ -207,7 +207,7 @@ async fn guest_reaches_only_the_listed_operations_and_its_token_opens_no_account
     let class = Class::start(1, "").await;
     let port = class.it.cluster.port(0);
     let now = tim_environment::clock::unix_time().as_secs();
-    let as_teacher = json!({"guest": ["class"], "sub": "teacher", "iat": now, "exp": FAR_FUTURE});
+    let as_teacher = json!({"tim_guest": ["class"], "sub": "teacher", "iat": now, "exp": FAR_FUTURE});
     let auth = backend::login_with(as_teacher);
     let mut guest = Raw::logged_in(port, &auth).await;
     for number in (0..JSON_FLAG).filter(|number| ![Command::Ping.number(), COMMAND].contains(number)) {
@@ -248,12 +248,16 @@ async fn guest_reaches_only_the_listed_operations_and_its_token_opens_no_account
         assert!(info(response.error).contains("opens no account"), "{name}");
     }
     for claims in [
-        json!({"guest": ["class"], "exp": 1}),
-        json!({"guest": [], "exp": FAR_FUTURE}),
+        json!({"tim_guest": ["class"], "exp": 1}),
+        json!({"tim_guest": [], "exp": FAR_FUTURE}),
+        json!({"tim_guest": "class", "sub": "teacher", "iat": now, "exp": FAR_FUTURE}),
     ] {
         let (_, ack) = Raw::attempt(port, &backend::login_with(claims)).await;
         assert_code(ack.error, "TIM-P161");
     }
+    let issuers_own = json!({"guest": ["class"], "sub": "teacher", "iat": now, "exp": FAR_FUTURE});
+    let (_, ack) = Raw::attempt(port, &backend::login_with(issuers_own)).await;
+    assert!(ack.ok && ack.n.is_some(), "{ack:?}");
 }
 
 #[tim_macros::scenario]

@@ -16,11 +16,11 @@ const NO_NAME: &str =
     "the claim set in accounts.jwt.account_claim is not a string of 1 to 256 bytes or a 64-bit integer";
 const NO_DOMAIN: &str =
     "the claim set in accounts.jwt.domain_claim is not a string of 1 to 256 bytes or a 64-bit integer";
-const IS_GUEST: &str = "a token with a guest claim opens no account";
-const NO_ROOMS: &str = "the guest claim is not a list of 1 to 64 names of rooms";
+const IS_GUEST: &str = "a token with a tim_guest claim opens no account";
+const NO_ROOMS: &str = "the tim_guest claim is not a list of 1 to 64 names of rooms";
 
-/// An array in this claim makes the holder a guest. Issuers use the name for other values too.
-const GUEST_CLAIM: &str = "guest";
+/// Makes the holder a guest. The prefix keeps it apart from the claims that issuers have for other purposes.
+const GUEST_CLAIM: &str = "tim_guest";
 const GUEST_ROOMS_MAX: usize = 64;
 
 /// What a guest's token states.
@@ -81,9 +81,7 @@ fn unverified_payload(token: &str) -> Map<String, Value> {
 
 /// Returns whether a token claims to be a guest's. That selects [`guest`], and decides nothing else.
 pub(in crate::accounts) fn claims_guest(token: &str) -> bool {
-    unverified_payload(token)
-        .get(GUEST_CLAIM)
-        .is_some_and(Value::is_array)
+    unverified_payload(token).contains_key(GUEST_CLAIM)
 }
 
 /// The header fields that select a token's key.
@@ -155,7 +153,7 @@ pub(super) fn identity(
 ) -> Result<(Identity, Claims), Refusal> {
     let (domain, claims) = holder(config, keys, header, token, now)?;
     // Everything that takes a token for an account passes here.
-    if claims.get(GUEST_CLAIM).is_some_and(Value::is_array) {
+    if claims.contains_key(GUEST_CLAIM) {
         return Err(IS_GUEST.into());
     }
     let claim = &config.account_claim;
