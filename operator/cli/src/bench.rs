@@ -10,6 +10,7 @@
 mod accounts;
 mod app;
 mod arriving;
+mod audience;
 mod direct;
 mod encrypted;
 mod existing;
@@ -83,6 +84,10 @@ fn validate(arguments: &BenchArguments) -> Outcome<()> {
         let failure = Failure::usage("--sync-lists applies only to the reconnect workload");
         return Err(failure.remedy("run tim bench reconnect, or remove the flag"));
     }
+    if (arguments.arrival.is_some() || arguments.churn.is_some()) && arguments.load != BenchLoad::Audience {
+        let failure = Failure::usage("--arrival and --churn apply only to the audience workload");
+        return Err(failure.remedy("run tim bench audience, or remove the flag"));
+    }
     let uses_mailboxes = matches!(arguments.load, BenchLoad::Mailboxes | BenchLoad::Private);
     if uses_mailboxes && arguments.encoding != BenchEncoding::Thrift {
         let failure = Failure::usage("the mailboxes and private workloads support only Thrift");
@@ -117,6 +122,7 @@ pub async fn run(terminal: &Terminal, global: &Global, arguments: &BenchArgument
         BenchLoad::Direct => direct::run(&bench, &server).await,
         BenchLoad::Relay => relay::run(&bench, &server).await,
         BenchLoad::Rooms => rooms::run(&bench, &server).await,
+        BenchLoad::Audience => audience::run(&bench, &server).await,
         BenchLoad::Idle => idle::run(&bench, &server).await,
         BenchLoad::Reconnect => reconnect::run(&bench, &server).await,
         BenchLoad::Logins => logins::run(&bench, &server).await,
@@ -141,6 +147,7 @@ fn with_rate(arguments: &BenchArguments) -> BenchArguments {
     arguments.rate = arguments.rate.or(match arguments.load {
         BenchLoad::Storm => Some(storm::MESSAGES_PER_SECOND),
         BenchLoad::App => Some(app::MESSAGES_PER_SECOND),
+        BenchLoad::Audience if arguments.churn.is_none() => Some(audience::MESSAGES_PER_SECOND),
         _ => None,
     });
     arguments
@@ -180,6 +187,12 @@ fn describe(arguments: &BenchArguments) -> String {
                 "rooms: {rooms} with {members} members online ({silent} silent), {absent} offline; \
                  {pace}, {seconds} s"
             )
+        }
+        BenchLoad::Audience => {
+            let work = arguments
+                .churn
+                .map_or(pace, |rate| format!("{rate} replaced per second"));
+            format!("audience: {} guests, {work}, {seconds} s", arguments.sessions)
         }
         BenchLoad::Idle => format!("idle: {} sessions, {seconds} s", arguments.sessions),
         BenchLoad::Reconnect => format!(

@@ -19,6 +19,8 @@ pub enum BenchLoad {
     Relay,
     /// Room messages, stored once and delivered to every member
     Rooms,
+    /// Guests who watch a declared room; needs --accounts
+    Audience,
     /// Idle connected clients
     Idle,
     /// Failover of all clients of one node; kills a node of the local cluster
@@ -124,7 +126,7 @@ pub struct BenchArguments {
     /// Online members per room that never read; their deliveries are not checked
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=60_000))]
     pub silent: u32,
-    /// Number of sessions for the idle, reconnect, logins and app workloads; app defaults to 1024
+    /// Number of sessions for the audience, idle, reconnect, logins and app workloads; app defaults to 1024
     #[arg(
         long,
         default_value_t = 1_000,
@@ -133,6 +135,13 @@ pub struct BenchArguments {
         value_parser = clap::value_parser!(u32).range(1..=60_000)
     )]
     pub sessions: u32,
+    /// Spread the arrivals of the audience workload's guests over this time (default: all log in, and then
+    /// attend)
+    #[arg(long, value_parser = parse_duration, value_name = "DURATION")]
+    pub arrival: Option<Duration>,
+    /// Replace this many guests per second in the audience workload, instead of sending messages
+    #[arg(long, conflicts_with_all = ["rate", "silent"], value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub churn: Option<u32>,
     /// Friends per account in the app workload, of which it writes to five (default: 31)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=999))]
     pub friends: Option<u32>,
@@ -158,7 +167,7 @@ pub struct BenchArguments {
     )]
     pub strangers: u32,
     /// Total messages or logins per second, sent without waiting for responses (default: limited only by
-    /// --window; 300 for app)
+    /// --window; 300 for app, 5 for audience)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub rate: Option<u32>,
     /// Maximum in-flight messages per sender when --rate is not set
@@ -186,7 +195,7 @@ pub struct BenchArguments {
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// Use existing accounts; a JSON file with the prefix of their numbered names, their password, and
-    /// optionally domain and rooms
+    /// optionally domain, rooms and guest
     #[arg(long, value_name = "FILE", conflicts_with = "absent")]
     pub accounts: Option<PathBuf>,
     /// Invitation code for the new accounts, if the server needs one and --url selects it

@@ -235,6 +235,15 @@ impl BenchAccounts {
         self.existing.as_ref()?.rooms.get(number).cloned()
     }
 
+    /// Returns the guests' token from `--accounts`.
+    pub(super) fn guest_token(&self) -> Option<String> {
+        self.existing.as_ref()?.guest.clone()
+    }
+
+    pub(super) fn encoding(&self) -> Encoding {
+        self.encoding
+    }
+
     /// Records a room for later runs.
     ///
     /// # Errors

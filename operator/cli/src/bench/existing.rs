@@ -15,6 +15,8 @@ pub(super) struct Existing {
     /// The IDs of the rooms workload's first rooms.
     #[serde(default)]
     pub(super) rooms: Vec<String>,
+    /// The token of the audience workload's guests, which names the first room.
+    pub(super) guest: Option<String>,
 }
 
 impl Existing {

@@ -53,8 +53,11 @@ pub struct Setting {
     pub absent: u32,
     /// Online members per room that never read (rooms).
     pub silent: u32,
-    /// Sessions or accounts (idle, reconnect, logins, app).
+    /// Sessions or accounts (audience, idle, reconnect, logins, app).
     pub sessions: u32,
+    /// Guests replaced per second (audience).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub churn: Option<u32>,
     /// Requested number of unauthenticated connections (`--unauthenticated`).
     pub strangers: u32,
     /// Offered load in operations per second; null if unthrottled.
@@ -86,15 +89,15 @@ pub struct AppSetting {
 pub struct Figures {
     /// Measured duration, in seconds.
     pub seconds: f64,
-    /// Messages stored (direct, rooms, storm, app) or delivered (relay), sessions held (idle) or restored
-    /// (reconnect), or logins completed (logins).
+    /// Messages stored (direct, rooms, audience, storm, app) or delivered (relay), sessions held (idle),
+    /// restored (reconnect) or replaced (`--churn`), or logins completed (logins).
     pub operations: u64,
     /// Send-to-acknowledgement latency (direct, rooms, storm baseline, app), or connect-to-login latency
     /// (logins).
     pub echo: Option<Percentiles>,
     /// Send-to-delivery latency.
     pub delivery: Option<Percentiles>,
-    /// Latency of delivery to the last online member (rooms).
+    /// Latency of delivery to the last online member (rooms) or guest (audience).
     pub last_delivery: Option<Percentiles>,
     /// Results of the delivery checks.
     pub checks: Checks,
@@ -326,6 +329,7 @@ impl Setting {
             absent: arguments.absent,
             silent: arguments.silent,
             sessions: arguments.sessions,
+            churn: arguments.churn,
             strangers: arguments.strangers,
             rate: arguments.rate,
             window: arguments.window,

@@ -6,7 +6,7 @@ use super::measured::{Live, Times};
 use super::report::{Checks, Figures};
 use super::room_lane::RoomLane;
 use super::sending::{Echoes, Period, Sender, sleep_until};
-use super::server_load::ServerLoad;
+use super::server_load::{Sample, ServerLoad};
 use super::{Bench, payload, room_setup};
 use crate::failure::{Failure, Outcome};
 use parking_lot::Mutex;
@@ -28,6 +28,17 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     let ids = room_setup::rooms(bench).await?;
     let without = server.look();
     let members = room_setup::log_in(bench, ids.len()).await?;
+    measure(bench, (server, &without), &ids, members).await
+}
+
+/// Makes the first session of each room write, and times the deliveries to all. The sample `without` was
+/// taken before the logins.
+pub(super) async fn measure(
+    bench: &Bench<'_>,
+    (server, without): (&ServerLoad, &Sample),
+    ids: &[String],
+    members: Vec<Vec<LoggedIn>>,
+) -> Outcome<Figures> {
     let period = Period::of(bench);
     let before = server.look();
     bench.terminal.message("measurement started");
@@ -57,7 +68,7 @@ pub(super) async fn run(bench: &Bench<'_>, server: &ServerLoad) -> Outcome<Figur
     }
     let elapsed = period.start.elapsed();
     let mut taken = server.since(&before);
-    if let (Some(taken), Some(grown)) = (&mut taken, server.since(&without)) {
+    if let (Some(taken), Some(grown)) = (&mut taken, server.since(without)) {
         taken.resident_bytes_grown = grown.resident_bytes_grown;
     }
     // `e2e/benchmarks` takes its samples at this line, so it must come well before the logouts.

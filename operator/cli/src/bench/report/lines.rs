@@ -82,6 +82,7 @@ impl BenchDocument {
                 let seconds = figures.seconds;
                 return format!("restored  {done} of {broken} sessions within {seconds:.2} s");
             }
+            "audience" if self.setting.churn.is_some() => "replaced",
             "logins" => "logins",
             "relay" => "relayed",
             _ => "stored",
@@ -91,7 +92,7 @@ impl BenchDocument {
             figures.seconds,
             per(figures.operations, figures.seconds)
         );
-        if self.setting.load == "rooms" {
+        if matches!(self.setting.load.as_str(), "rooms" | "audience") && self.setting.churn.is_none() {
             let rate = per(figures.checks.delivered, figures.seconds);
             text.push_str(&format!(", {rate:.0} deliveries per second"));
         }
@@ -298,6 +299,7 @@ mod tests {
             absent: 0,
             silent: 0,
             sessions: 1,
+            churn: None,
             strangers: 0,
             rate: None,
             window: 1,
