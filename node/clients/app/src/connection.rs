@@ -3,6 +3,7 @@
 //! The client does not reconnect by itself. It would resend its messages before the store has seen a rewind,
 //! and an edit could then change another message. Every connection starts from the store instead.
 
+mod attendance;
 mod blocks;
 mod deliveries;
 mod history;
@@ -31,7 +32,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::deliveries::Exchange;
-use crate::state::{Live, Shared, State};
+use crate::state::attendance::Attendance;
+use crate::state::{Live, Local, Shared, State};
 use crate::{Config, ConversationId, Error, Event, Options, Result, Status};
 
 pub(crate) const ENCODING: Encoding = Encoding::Thrift;
@@ -64,6 +66,9 @@ pub(crate) struct Link {
     exchanges: Mutex<VecDeque<Exchange>>,
     /// Held while such a request is sent.
     exchanging: tokio::sync::Mutex<()>,
+    /// Held while a room may start to be watched. Its first deliveries can precede the response to `attend`,
+    /// and must not be stored like a member's.
+    attending: tokio::sync::Mutex<()>,
     /// Set after the first attempt to sync the list, and after the last missed message.
     is_listed: watch::Sender<bool>,
     is_caught_up: watch::Sender<bool>,
@@ -85,6 +90,8 @@ enum Job {
     MarkRead,
     Pins,
     Recount,
+    Attend,
+    LeaveAudience,
 }
 
 fn backoff(failures: u32) -> Duration {
@@ -154,17 +161,13 @@ impl Core {
         self.set_status(Status::Connecting);
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&link).receive(events));
-        tasks.spawn(Arc::clone(&link).keep_list_synced());
-        tasks.spawn(Arc::clone(&link).follow_blocks());
-        tasks.spawn(Arc::clone(&link).follow_shown_room());
         tasks.spawn(Arc::clone(&link).work());
-        tasks.spawn(Arc::clone(&link).renew());
-        tasks.spawn(Arc::clone(&link).announce_presence());
-        if link.is_foreground {
-            tasks.spawn(Arc::clone(&link).refresh_titles());
-        }
-        if self.fails_over() {
-            tasks.spawn(Arc::clone(&link).store_data_centers(self.server.clone()));
+        if link.is_guest() {
+            // A guest has no list and no missed messages.
+            link.is_listed.send_replace(true);
+            link.is_caught_up.send_replace(true);
+        } else {
+            self.start_account_tasks(&link, &mut tasks);
         }
         let _ = self.shared.details.send(None);
         tasks.spawn(verify_after_rewind(Arc::clone(&self.shared)));
@@ -190,6 +193,20 @@ impl Core {
             return self.erase_removed().await.err().unwrap_or(Error::LoginRequired);
         }
         error
+    }
+
+    fn start_account_tasks(&self, link: &Arc<Link>, tasks: &mut JoinSet<Result<()>>) {
+        tasks.spawn(Arc::clone(link).keep_list_synced());
+        tasks.spawn(Arc::clone(link).follow_blocks());
+        tasks.spawn(Arc::clone(link).follow_shown_room());
+        tasks.spawn(Arc::clone(link).renew());
+        tasks.spawn(Arc::clone(link).announce_presence());
+        if link.is_foreground {
+            tasks.spawn(Arc::clone(link).refresh_titles());
+        }
+        if self.fails_over() {
+            tasks.spawn(Arc::clone(link).store_data_centers(self.server.clone()));
+        }
     }
 
     pub(crate) async fn disconnect(&self) {
@@ -234,6 +251,7 @@ impl Link {
             encryption,
             exchanges: Mutex::default(),
             exchanging: tokio::sync::Mutex::default(),
+            attending: tokio::sync::Mutex::default(),
             is_listed: watch::Sender::default(),
             is_caught_up: watch::Sender::default(),
             received: watch::Sender::default(),
@@ -244,6 +262,10 @@ impl Link {
 
     pub(crate) fn client(&self) -> &Client {
         self.encryption.client()
+    }
+
+    fn is_guest(&self) -> bool {
+        self.client().node().is_empty()
     }
 
     /// Returns whether anything arrives in time after a request. A socket can stay open long after its
@@ -265,6 +287,9 @@ impl Link {
 
     /// Waits until all messages that the server has now are stored.
     pub(crate) async fn catch_up_again(&self) -> Result<()> {
+        if self.is_guest() {
+            return Ok(());
+        }
         // The end of an earlier request would count for this one.
         self.caught_up().await;
         self.is_caught_up.send_replace(false);
@@ -361,6 +386,8 @@ impl Link {
             Job::MarkRead => self.mark_read(id).await,
             Job::Pins => self.load_pins(id).await,
             Job::Recount => self.recount(id).await,
+            Job::Attend => self.attend_again(id).await,
+            Job::LeaveAudience => self.leave_audience(id).await,
         }
     }
 }
@@ -378,7 +405,15 @@ fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
     let mut jobs = Vec::new();
     let is_open = |live: &Live| live.spans().next().is_some();
     state.opened.retain(|id| state.live.get(id).is_some_and(is_open));
-    for id in &state.opened {
+    for (id, attendance) in &state.attendances {
+        // Its queued messages need the attendance.
+        if attendance.is_abandoned() && !state.local.get(id).is_some_and(Local::is_sending) {
+            jobs.push((id.clone(), Job::LeaveAudience));
+        } else if attendance.is_pending() {
+            jobs.push((id.clone(), Job::Attend));
+        }
+    }
+    for id in state.opened.iter().filter(|id| !state.is_unreadable(id)) {
         let live = state.live.get(id);
         if live.is_some_and(|live| live.are_pins_stale && live.pins.is_some()) {
             jobs.push((id.clone(), Job::Pins));
@@ -396,7 +431,8 @@ fn jobs(state: &mut State) -> Result<Vec<(ConversationId, Job)>> {
             continue;
         };
         let listed = local.listed.as_ref();
-        if local.is_sending() {
+        let awaits_attendance = state.attendances.get(&id).is_some_and(Attendance::is_pending);
+        if local.is_sending() && !awaits_attendance {
             jobs.push((id.clone(), Job::Send));
         }
         if listed.is_some_and(|listed| listed.unsent_read_mid.is_some()) {

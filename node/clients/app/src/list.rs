@@ -63,7 +63,7 @@ impl ConversationList {
             };
             for (id, local) in state.local.changed_since(seen) {
                 // A draft or an unsent message keeps a conversation in the list.
-                if local.shown_entry().is_some() || local.has_own_content() {
+                if local.shown_entry().is_some() || (local.has_own_content() && !state.store.is_watched(id)) {
                     changed.entries.push(Entry {
                         key: local.shown_entry().map(|it| it.key.clone()).unwrap_or_default(),
                         conversation: entry(state, id, local),

@@ -119,7 +119,7 @@ impl Messenger {
     /// Logs in with a JWT, a login token or a bot's credential. It is not stored, so call this in each run.
     ///
     /// If the server is unreachable, the messenger is `Offline` and keeps trying. The call then fails only
-    /// for a new store.
+    /// for a new store. A guest's token needs a store without an account, and allows only [`Self::attend`].
     pub async fn login_with_token(&self, token: String) -> Result<()> {
         let token = Token::Text(token);
         let name = None;
@@ -175,6 +175,12 @@ impl Messenger {
         Timeline::open(Arc::clone(&self.core), conversation)
             .await
             .map(Arc::new)
+    }
+
+    /// Attends the declared room with this name, which needs an audience and a connection, until the timeline
+    /// is dropped. Unless the account is a member, the room is not stored or listed, and causes no events.
+    pub async fn attend(&self, room: String) -> Result<Arc<Timeline>> {
+        Timeline::attend(Arc::clone(&self.core), room).await.map(Arc::new)
     }
 
     /// Names the conversation on the screen, if any, which saves traffic. From the first call on, the

@@ -293,6 +293,15 @@ pub struct TimelineDetails {
     /// After `load_pins`: the pinned messages, newest first.
     #[cfg_attr(feature = "uniffi", uniffi(default = []))]
     pub pins: Vec<Item>,
+    /// After `attend`: the number of sessions that attend the room, a few seconds ago.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub viewers: Option<u32>,
+    /// Why the attendance has ended: `withdrawn`, `banned`, or the `TIM-P` code of another refusal.
+    #[cfg_attr(feature = "uniffi", uniffi(default = None))]
+    pub ended: Option<String>,
+    /// Whether the room is watched by a guest, by an audience of `readers`, or no longer.
+    #[cfg_attr(feature = "uniffi", uniffi(default = false))]
+    pub is_read_only: bool,
 }
 
 /// The content of a timeline.

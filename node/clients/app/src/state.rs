@@ -1,6 +1,7 @@
 //! The state that all handles and tasks share. It changes only in transactions, which reach the store or
 //! leave no trace.
 
+pub(crate) mod attendance;
 mod conversations;
 pub(crate) mod events;
 mod reads;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
+use self::attendance::Attendance;
 use self::conversations::Conversations;
 pub(crate) use self::conversations::{Subset, Version};
 pub(crate) use self::shared::Shared;
@@ -201,6 +203,9 @@ pub(crate) struct State {
     pub(crate) live: HashMap<ConversationId, Live>,
     /// The conversations that may have an open timeline.
     pub(crate) opened: BTreeSet<ConversationId>,
+    pub(crate) attendances: BTreeMap<ConversationId, Attendance>,
+    /// Whether the latest login is a guest's, which has no account and no keys.
+    pub(crate) is_guest: bool,
     /// The conversations that have something to send, or stored messages to reload.
     pub(crate) busy: Subset,
     /// The listed conversations whose entry or preview the server has not confirmed.
@@ -278,6 +283,8 @@ impl State {
             store,
             local,
             opened: BTreeSet::new(),
+            attendances: BTreeMap::new(),
+            is_guest: false,
             busy: Subset::new(is_busy),
             unconfirmed: Subset::new(is_unconfirmed),
             untitled: Subset::new(is_untitled),
@@ -387,6 +394,7 @@ impl State {
 
     /// Returns a conversation to change in the open transaction.
     pub(crate) fn edit(&mut self, id: &ConversationId) -> Result<&mut Local> {
+        self.unwatch_if_listed(id)?;
         let local = self.local.touch(id);
         if local.announced.is_none() {
             let newest = messages(&self.store, id).range(1..=END, 1)?.pop();
@@ -450,6 +458,11 @@ impl State {
 
     /// Stores a delivery or an echo, announces it, and predicts the list's entry.
     pub(crate) fn deliver(&mut self, id: &ConversationId, message: Message) -> Result<()> {
+        self.unwatch_if_listed(id)?;
+        if self.store.is_watched(id) {
+            self.apply(id, Input::Message(message))?;
+            return self.trim(id);
+        }
         let mid = message.mid;
         let item = message.item.clone();
         let me = self.account.id.clone();
@@ -534,11 +547,8 @@ impl State {
 
     /// Returns the end of a gap that an open timeline shows.
     pub(crate) fn shown_gap(&self, id: &ConversationId) -> Result<Option<i64>> {
-        if self
-            .local
-            .get(id)
-            .is_some_and(|local| local.timeline.gaps.is_empty())
-        {
+        let local = self.local.get(id);
+        if local.is_some_and(|local| local.timeline.gaps.is_empty()) || self.is_unreadable(id) {
             return Ok(None);
         }
         for span in self.live.get(id).into_iter().flat_map(Live::spans) {
@@ -588,6 +598,7 @@ impl State {
             live.are_pins_stale = true;
             live.changed.send_replace(());
         }
+        self.attendances.values_mut().for_each(Attendance::renew);
         self.presence.clear();
         self.list_changed.send_replace(());
     }
@@ -603,6 +614,8 @@ impl State {
         for (id, old) in &self.undo {
             let new = self.local.touch(id);
             let scope = self.store.scope(id);
+            // A watched room only loses rows, which date from a membership.
+            let is_stored = !self.store.is_watched(id);
             report_failures(
                 id,
                 &old.timeline.unsent,
@@ -615,10 +628,11 @@ impl State {
             match &new.notes {
                 notes if *notes == old.notes => {}
                 notes if *notes == Notes::default() => self.store.remove(Kind::Notes, scope, 0..=0)?,
-                notes => self.store.put(Kind::Notes, scope, 0, &(id, notes))?,
+                notes if is_stored => self.store.put(Kind::Notes, scope, 0, &(id, notes))?,
+                _ => {}
             }
             // A message that a history page has stored still needs its event after a restart.
-            if (new.announced, new.timeline.newest) != (old.announced, old.timeline.newest) {
+            if is_stored && (new.announced, new.timeline.newest) != (old.announced, old.timeline.newest) {
                 self.store
                     .put(Kind::Announced, scope, 0, &new.announced.unwrap_or(0))?;
             }
@@ -629,7 +643,10 @@ impl State {
                     .remove(Kind::Unsent, scope, gone.number..=gone.number)?;
                 self.store.has_orphans.update(|had| had || gone.file.is_some());
             }
-            for unsent in after.iter().filter(|unsent| find(before, unsent) != Some(unsent)) {
+            for unsent in after
+                .iter()
+                .filter(|unsent| is_stored && find(before, unsent) != Some(unsent))
+            {
                 self.store
                     .put(Kind::Unsent, scope, unsent.number, &(id, unsent))?;
             }
@@ -641,7 +658,8 @@ impl State {
             match new.draft.as_str() {
                 draft if draft == old.draft => {}
                 "" => self.store.remove(Kind::Draft, scope, 0..=0)?,
-                draft => self.store.put(Kind::Draft, scope, 0, &(id, draft))?,
+                draft if is_stored => self.store.put(Kind::Draft, scope, 0, &(id, draft))?,
+                _ => {}
             }
             has_list_changed |= new.listed != old.listed || new.draft != old.draft || before != after;
         }
@@ -680,6 +698,8 @@ fn is_mention(item: &Item, me: &str) -> bool {
 fn messages<'a>(store: &'a Store, id: &ConversationId) -> StoredMessages<'a> {
     let kind = if *id == ConversationId::System {
         Kind::SystemMessage
+    } else if store.is_watched(id) {
+        Kind::Watched
     } else {
         Kind::Message
     };

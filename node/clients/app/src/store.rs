@@ -7,6 +7,7 @@ mod index;
 mod tests;
 
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use serde::de::DeserializeOwned;
 use tim_client::file_lock::FileLock;
 
 use crate::timeline_state::Messages;
-use crate::{Error, Item, ItemState, Repair, Result};
+use crate::{ConversationId, Error, Item, ItemState, Repair, Result};
 
 pub(crate) const KEY_BYTES: usize = 32;
 /// Version 2 has the search index, and copies of the queued files.
@@ -52,12 +53,18 @@ pub(crate) enum Kind {
     Media = 70,
     Room = 71,
     Members = 72,
+    /// A message of a watched room, which never reaches the file.
+    Watched = 128,
 }
 
 impl Kind {
     /// Rows that the server cannot replace have their own table, so that damage to the large one spares them.
     const fn table(self) -> &'static str {
-        if (self as u8) < 64 { "own" } else { "cache" }
+        match self as u8 {
+            0..64 => "own",
+            64..128 => "cache",
+            _ => "watched",
+        }
     }
 }
 
@@ -114,6 +121,8 @@ pub(crate) struct Store {
     lock: Option<FileLock>,
     /// SQLite's marker of other connections' writes, when the state was last read.
     data_version: Option<i64>,
+    /// The rooms whose messages are in memory.
+    watched: HashSet<ConversationId>,
     /// Set once a file may have lost the row that refers to it.
     pub(crate) has_orphans: Cell<bool>,
     #[cfg(test)]
@@ -160,9 +169,29 @@ impl Store {
             path: path.to_owned(),
             lock,
             data_version: None,
+            watched: HashSet::new(),
             has_orphans: Cell::new(true),
             #[cfg(test)]
             bytes_written: Cell::new(0),
+        }
+    }
+
+    /// Creates the table for watched rooms in memory. It needs no lock, and no open transaction.
+    pub(crate) fn prepare_watching(&self) -> Result<()> {
+        self.execute(&format!(
+            "PRAGMA temp_store = MEMORY; CREATE TEMP TABLE IF NOT EXISTS watched {COLUMNS}"
+        ))
+    }
+
+    pub(crate) fn is_watched(&self, id: &ConversationId) -> bool {
+        self.watched.contains(id)
+    }
+
+    pub(crate) fn set_watched(&mut self, id: &ConversationId, is_watched: bool) {
+        if is_watched {
+            self.watched.insert(id.clone());
+        } else {
+            self.watched.remove(id);
         }
     }
 
@@ -254,6 +283,9 @@ impl Store {
     pub(crate) fn clear(&self) -> Result<()> {
         let transaction = self.database.unchecked_transaction()?;
         transaction.execute_batch("DELETE FROM own; DELETE FROM cache")?;
+        if !self.watched.is_empty() {
+            transaction.execute_batch("DELETE FROM watched")?;
+        }
         transaction.commit()?;
         // The rows had the only keys of these files.
         let _ = fs::remove_dir_all(self.files_directory());
@@ -357,6 +389,9 @@ impl Messages for StoredMessages<'_> {
     }
 
     fn put(&mut self, mid: i64, item: &Item) -> Result<()> {
+        if matches!(self.kind, Kind::Watched) {
+            return self.store.put(self.kind, self.scope, mid, item);
+        }
         if item.state == ItemState::Erased {
             self.store.uncache(self.scope, mid..=mid)?;
         }
@@ -366,7 +401,7 @@ impl Messages for StoredMessages<'_> {
 
     fn remove(&mut self, mids: RangeInclusive<i64>) -> Result<()> {
         self.store.remove(self.kind, self.scope, mids.clone())?;
-        if self.store.database.changes() > 0 {
+        if self.store.database.changes() > 0 && !matches!(self.kind, Kind::Watched) {
             self.store.unindex(self.scope, &mids)?;
             self.store.uncache(self.scope, mids)?;
         }

@@ -1,6 +1,7 @@
 //! One conversation's messages as a snapshot and changes, and the actions on them.
 
 mod actions;
+mod audience;
 mod paging;
 mod streams;
 
@@ -17,6 +18,7 @@ use tokio::time::{Instant, timeout_at};
 pub use self::streams::StreamWriter;
 use crate::connection::Core;
 use crate::diff::{Step, diff};
+use crate::state::attendance::{Attendance, Attendee};
 use crate::state::{Span, State};
 use crate::store::files::{self, NewFile};
 use crate::timeline_state::{Action, END, Input, Messages as _, Unsent};
@@ -47,6 +49,8 @@ pub struct Timeline {
     window: Arc<Mutex<Span>>,
     changed: watch::Receiver<()>,
     shown: Mutex<TimelineSnapshot>,
+    /// Set if it keeps its room attended.
+    attendee: Option<Arc<Attendee>>,
 }
 
 #[cfg_attr(feature = "uniffi", uniffi::export(async_runtime = "tokio"))]
@@ -221,6 +225,9 @@ impl Timeline {
         let (chat, Ok(link)) = (self.id.chat()?, self.core.link()) else {
             return Ok(());
         };
+        if self.core.shared.is_watched(&self.id).await? {
+            return Ok(());
+        }
         Ok(link.client().send_typing(&chat).await?)
     }
 }
@@ -254,6 +261,7 @@ impl Timeline {
             window,
             changed,
             shown,
+            attendee: None,
         })
     }
 
@@ -265,6 +273,9 @@ impl Timeline {
         let queue = move |state: &mut State| {
             if state.account.id.is_empty() {
                 return Err(Error::LoginRequired);
+            }
+            if copy.is_some() && state.store.is_watched(&id) {
+                return Err(Error::invalid("only members can send a file; send a text"));
             }
             unsent.item.sender.clone_from(&state.account.id);
             unsent.file = copy.map(|copy| state.store.keep(copy)).transpose()?;
@@ -295,11 +306,18 @@ impl Timeline {
     async fn read(&self) -> Result<(TimelineSnapshot, Option<Instant>)> {
         let id = self.id.clone();
         let span = *self.window.lock();
-        self.core.shared.with(move |state| read(state, &id, span)).await
+        let is_attending = self.attendee.is_some();
+        let load = move |state: &mut State| read(state, &id, span, is_attending);
+        self.core.shared.with(load).await
     }
 }
 
-fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineSnapshot, Option<Instant>)> {
+fn read(
+    state: &mut State,
+    id: &ConversationId,
+    span: Span,
+    is_attending: bool,
+) -> Result<(TimelineSnapshot, Option<Instant>)> {
     let window = state.window(id, span)?;
     let local = state.local.touch(id);
     let live = state.live.entry(id.clone()).or_default();
@@ -309,6 +327,8 @@ fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineS
         receipts.extend(listed.peer_read_mid.map(|mid| (account.clone(), mid)));
     }
     receipts.remove(&state.account.id);
+    let attendance = state.attendances.get(id).filter(|_| is_attending);
+    let may_write = attendance.is_some_and(|it| it.is_for_writers && it.end_reason().is_none());
     let details = TimelineDetails {
         typing: live.typing.keys().cloned().collect(),
         receipts: receipts
@@ -319,6 +339,9 @@ fn read(state: &mut State, id: &ConversationId, span: Span) -> Result<(TimelineS
         has_newer: span.end < END,
         pins: live.pins.clone().unwrap_or_default(),
         is_synced: window.gap_end.is_none(),
+        viewers: attendance.map(|attendance| attendance.viewers),
+        ended: attendance.and_then(Attendance::end_reason).cloned(),
+        is_read_only: state.store.is_watched(id) && (!may_write || state.account.id.is_empty()),
     };
     let items = local.timeline.items(window.items).into_iter();
     let mut items: Vec<Item> = items

@@ -330,6 +330,16 @@ impl TimelineState {
         self.distrust(1);
     }
 
+    /// Drops a range of messages to save memory. A timeline that shows it later fetches it again.
+    pub(crate) fn forget(&mut self, stored: &mut impl Messages, start: i64, end: i64) -> Result<()> {
+        stored.remove(start..=end)?;
+        self.outdated_counts.retain(|mid| !(start..=end).contains(mid));
+        self.verify(start, end);
+        self.gaps.push((start, end));
+        self.gaps.sort_unstable();
+        Ok(())
+    }
+
     fn queue(&mut self, mut unsent: Unsent) {
         unsent.number = self.unsent.last().map_or(0, |last| last.number + 1);
         unsent.item.state = ItemState::Sending;

@@ -12,11 +12,13 @@ use crate::support::raw::{self, Raw};
 use crate::support::{eventually, http, sqlite};
 use bytes::Bytes;
 use serde_json::{Value, json};
+use std::sync::Arc;
+use tim_app::{Config, ItemState, Messenger, Outgoing, Timeline, TimelineSnapshot};
 use tim_wire::extension::message::{BACKEND, REACTION};
 use tim_wire::extension::{COMMAND, TimFetch, TimRequest, TimResponse, event, op};
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
-use tim_wire::{Command, Encoding, TimAck, TimAuth, TimError, TimMessage, WireStruct as _};
+use tim_wire::{Command, Encoding, TimAck, TimAuth, TimError, TimMessage, Token, WireStruct as _};
 
 const NULL: Value = Value::Null;
 const FAR_FUTURE: u64 = 32_000_000_000;
@@ -103,6 +105,22 @@ impl Class {
             .into_iter()
             .filter_map(|author| author.nick_name)
             .collect()
+    }
+
+    /// Returns an app that prefers the last of two nodes, and its timeline of the room.
+    #[tim_macros::boxed]
+    async fn app(&self, store: &str, login: TimAuth) -> (Arc<Messenger>, Arc<Timeline>) {
+        let cluster = &self.it.cluster;
+        let servers = format!("{},{}", cluster.client_url(1), cluster.client_url(0));
+        let store = cluster.directory.path().join(store);
+        let config = Config::new(&servers, store.to_str().unwrap(), tim_app::generate_store_key());
+        let app = Box::pin(Messenger::open(config)).await.unwrap();
+        let Some(Token::Text(token)) = login.token else {
+            panic!("the login has no JWT");
+        };
+        Box::pin(app.login_with_token(token)).await.unwrap();
+        let timeline = Box::pin(app.attend("class".to_owned())).await.unwrap();
+        (app, timeline)
     }
 
     fn about(&self, od_type: i8, mid: i64, text: &str) -> TimMessage {
@@ -406,5 +424,59 @@ async fn after_a_killed_node_and_a_deletion_every_guest_has_the_same_page() {
     // The page of a node that has missed the commit ends up right too.
     for guest in &mut guests {
         assert_eq!(class.page(guest).await, ["kept"]);
+    }
+}
+
+/// Waits until a timeline is in sync, and the server has stored exactly these texts of it.
+async fn shows(timeline: &Timeline, texts: &[&str]) {
+    let is_shown = |shown: TimelineSnapshot| {
+        let sent = shown.items.iter().filter(|item| item.state == ItemState::Sent);
+        let sent: Vec<&str> = sent.filter_map(|item| item.text.as_deref()).collect();
+        shown.details.is_synced && sent == texts
+    };
+    let what = format!("the timeline shows {texts:?}");
+    eventually(&what, async || is_shown(timeline.snapshot().await.unwrap())).await;
+}
+
+#[tim_macros::scenario]
+async fn apps_of_a_guest_and_a_writer_follow_a_deletion_a_killed_node_and_a_ban() {
+    let mut class = Class::start(2, "").await;
+    let (mut teacher, _) = class.account(0, "teacher").await;
+    let typo = teacher.says_in(&class.room, "typo").await;
+    let (guest, watched) = class.app("guest.db", guest_of("class")).await;
+    let (pupil, written) = class.app("pupil.db", backend::login("pupil", 3_600)).await;
+    let pupil_id = pupil.account().await.unwrap().unwrap();
+    let details = async |timeline: &Timeline| timeline.snapshot().await.unwrap().details;
+    assert!(details(&watched).await.is_read_only && !details(&written).await.is_read_only);
+    let refused = Box::pin(watched.send(Outgoing::text("hello"))).await;
+    assert_eq!(refused, Err(tim_app::Error::LoginRequired));
+
+    Box::pin(written.send(Outgoing::text("question"))).await.unwrap();
+    shows(&watched, &["typo", "question"]).await;
+    let authors = Box::pin(watched.authors(vec![pupil_id.clone()])).await.unwrap();
+    assert_eq!(authors[0].name, "pupil");
+    let is_counted = async || details(&watched).await.viewers == Some(3);
+    eventually("all three are counted", is_counted).await;
+    let revoke = class.about(REVOKE, typo, "");
+    teacher.send_struct(Command::RevokeMessage, &revoke).await;
+    shows(&watched, &["question"]).await;
+
+    class.it.cluster.kill(1);
+    Box::pin(written.send(Outgoing::text("again"))).await.unwrap();
+    for timeline in [&watched, &written] {
+        shows(timeline, &["question", "again"]).await;
+    }
+    for app in [&guest, &pupil] {
+        assert!(app.conversations().snapshot().await.unwrap().is_empty());
+    }
+
+    teacher
+        .performs(business::BLOCK_ROOM_MEMBER, &class.room, Some(&pupil_id))
+        .await;
+    let is_banned = async || details(&written).await.ended.as_deref() == Some("banned");
+    eventually("the ban ends the attendance", is_banned).await;
+    assert_eq!(details(&watched).await.ended, None);
+    for app in [guest, pupil] {
+        Box::pin(app.close()).await;
     }
 }

@@ -40,7 +40,9 @@ pub(super) enum Change {
 
 impl Link {
     pub(super) async fn receive(self: Arc<Self>, mut events: Events) -> Result<()> {
-        self.client().request_offline().await?;
+        if !self.is_guest() {
+            self.client().request_offline().await?;
+        }
         let mut growing = GrowingMessages::default();
         loop {
             let mut batch = Vec::new();
@@ -95,6 +97,7 @@ impl Link {
                 self.pass_on(change).await;
             }
             if !changes.is_empty() {
+                let _attending = self.attending.lock().await;
                 let store =
                     |state: &mut State| changes.into_iter().try_for_each(|change| apply(state, change));
                 self.shared.write(store).await?;
@@ -345,13 +348,30 @@ fn apply_update(state: &mut State, update: Update) -> Result<()> {
             live.typing.insert(account, now + TYPING);
             live.changed.send_replace(());
         }
-        Update::Changed { chat } => {
-            state.is_list_stale = true;
-            // A change of members or settings can change what this account may read.
-            if let Some(chat) = chat {
-                state.apply(&chat.into(), Input::Stale(0))?;
+        Update::Changed { chat: None } => state.is_list_stale = true,
+        Update::Changed { chat: Some(chat) } => {
+            let id = ConversationId::from(chat);
+            let attendance = state.attendances.get_mut(&id);
+            let is_attended = attendance.as_ref().is_some_and(|it| it.end_reason().is_none());
+            if let Some(attendance) = attendance {
+                attendance.renew();
+            }
+            // The whole audience gets this event, and must not all sync their lists.
+            if !(is_attended && state.store.is_watched(&id)) {
+                state.is_list_stale = true;
+                // A change of members or settings can change what this account may read.
+                state.apply(&id, Input::Stale(0))?;
             }
         }
+        Update::Viewers { chat, count } => {
+            let id = ConversationId::from(chat);
+            if let Some(attendance) = state.attendances.get_mut(&id) {
+                attendance.viewers = count;
+                state.live.entry(id).or_default().changed.send_replace(());
+            }
+        }
+        Update::Lagged { chat } => state.lagged(&chat.into())?,
+        Update::AttendanceEnded { chat, reason } => state.end_attendance(&chat.into(), reason)?,
         Update::Pins { chat } => state.live.entry(chat.into()).or_default().are_pins_stale = true,
         Update::Profile { account } => {
             let id = ConversationId::Direct { account };

@@ -222,6 +222,9 @@ impl Link {
     /// Loads all read positions, or their first page.
     #[tim_macros::boxed]
     pub(crate) async fn load_receipts(&self, id: &ConversationId, wants_all: bool) -> Result<()> {
+        if self.shared.is_watched(id).await? {
+            return Ok(());
+        }
         let receipts = match id {
             ConversationId::Room { room } if !wants_all => {
                 let request = TimRequest {

@@ -167,6 +167,7 @@ impl Core {
         let load = |state: &mut State| {
             state.lock()?;
             state.logins += 1;
+            state.is_guest = false;
             let waiting: Option<String> = state.store.get(Kind::Waiting, Scope::default())?;
             Ok((device_state(state)?, waiting.unwrap_or_default(), state.logins))
         };
@@ -181,7 +182,14 @@ impl Core {
                     .filter(|state| state.logins == login && state.store.is_locked())
                     .ok_or(Error::Closed);
                 current
-                    .and_then(|state| save(state, kind, json))
+                    .and_then(|state| {
+                        // A guest's state would keep an account from using this store later.
+                        if state.is_guest {
+                            Ok(())
+                        } else {
+                            save(state, kind, json)
+                        }
+                    })
                     .map_err(io::Error::other)
             }
         };
@@ -210,6 +218,7 @@ pub(crate) fn options(config: &crate::Config, options: &crate::Options) -> Messe
 }
 
 fn log_in(state: &mut State, account: String, epoch: i64) -> Result<()> {
+    state.is_guest = account.is_empty();
     if state.account.id.is_empty() {
         state.account.id = account;
     } else if state.account.id != account {

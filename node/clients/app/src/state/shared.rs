@@ -31,7 +31,7 @@ pub(crate) struct Shared {
     /// Starts a sync of the list.
     pub(crate) list_stale: Notify,
     /// Makes the connection look for messages to send and gaps to fill.
-    pub(crate) work: Notify,
+    pub(crate) work: Arc<Notify>,
     /// While it is set, the connection sends no queued message and does not renew the push registration.
     pub(crate) is_logging_out: AtomicBool,
 }
@@ -47,7 +47,7 @@ impl Shared {
             blocked: watch::Sender::default(),
             shown: watch::Sender::default(),
             list_stale: Notify::new(),
-            work: Notify::new(),
+            work: Arc::default(),
             is_logging_out: false.into(),
         }
     }
@@ -91,6 +91,11 @@ impl Shared {
     pub(crate) async fn apply(self: &Arc<Self>, id: &ConversationId, input: Input) -> Result<()> {
         let id = id.clone();
         self.write(move |state| state.apply(&id, input)).await
+    }
+
+    pub(crate) async fn is_watched(&self, id: &ConversationId) -> Result<bool> {
+        let id = id.clone();
+        self.with(move |state| Ok(state.store.is_watched(&id))).await
     }
 
     fn transact<T>(&self, state: &mut State, work: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
