@@ -14,6 +14,8 @@ from pathlib import Path
 from benchmarks.aged import JOBS, JOBS_BESIDE, aged
 from benchmarks.app import app
 from benchmarks.app_load import CLIENTS
+from benchmarks.audience import PARTS as AUDIENCE_PARTS
+from benchmarks.audience import audience
 from benchmarks.clusters import clusters
 from benchmarks.declarations import declarations
 from benchmarks.deployment import THREADS_MAX
@@ -155,6 +157,15 @@ def add_cluster_parts(add: AddParser) -> None:
     part.add_argument("--online", type=positive, default=5_000, help="members of both rooms")
     part.add_argument("--offline", type=positive, default=95_000, help="further members of the large room")
     part.add_argument("--rate", type=positive, default=1, help="messages/s")
+    part = add(audience, "let guests watch a room on three nodes, and compare with the targets", build_flags())
+    part.set_defaults(seconds=10, baseline=None)
+    part.add_argument("--parts", nargs="+", choices=AUDIENCE_PARTS, default=list(AUDIENCE_PARTS), help="to measure")
+    part.add_argument("--watchers", type=positive, default=15_000, help="in the part fan-out")
+    part.add_argument("--members", type=several, default=3_000, help="of each room in the part cpu")
+    part.add_argument("--rate", type=positive, default=5, help="messages/s in those two parts")
+    part.add_argument("--guests", type=positive, default=5_000, help="in the parts arrivals and churn")
+    part.add_argument("--arrival-seconds", type=positive, default=5, help="for all guests to arrive")
+    part.add_argument("--churn", type=positive, default=100, help="guests replaced per second")
     part = add(friendships, "request and accept friendships", builds)
     part.add_argument("--nodes", nargs="+", type=positive, default=[1, 4], help="each with a database")
     threads = range(1, THREADS_MAX + 1)

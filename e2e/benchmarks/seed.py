@@ -28,10 +28,13 @@ class Accounts:
     count: int
     domain: str = ""
     room_ids: tuple[str, ...] = ()
+    # The token of the guests who watch the first room.
+    guest: str | None = None
 
     def document(self) -> str:
         """Returns the file for `tim bench --accounts`."""
-        return json.dumps({"prefix": self.prefix, "password": PASSWORD, "domain": self.domain, "rooms": self.room_ids})
+        fields = {"prefix": self.prefix, "password": PASSWORD, "domain": self.domain, "rooms": self.room_ids}
+        return json.dumps(fields | ({"guest": self.guest} if self.guest else {}))
 
     def named(self, suffix: object) -> Figures:
         return {"name": f"{self.prefix}{suffix}"} | ({"domain": self.domain} if self.domain else {})
