@@ -21,6 +21,7 @@ pub struct RoomAccess {
     /// The parts of the settings that their encoding omits: the three locks, and announcements.
     flags: [bool; 4],
     link_epoch: u64,
+    audience: Audience,
 }
 
 impl RoomAccess {
@@ -42,6 +43,7 @@ impl RoomAccess {
                 settings.announcement,
             ],
             link_epoch: settings.link_epoch,
+            audience: room.audience(),
         }
     }
 
@@ -51,13 +53,12 @@ impl RoomAccess {
     }
 
     /// Appoints no manager, and hands the room only to a founder who `is_member`, because the account may be
-    /// lost and its name taken by another person. It withdraws the room's audience, because the record has no
-    /// field to tell whether the commit did.
+    /// lost and its name taken by another person. It only ever narrows the audience.
     pub fn repeat(&self, room: &mut Room, is_member: bool) {
         let declared = room.declared_state();
-        if declared.audience != Audience::None {
+        if declared.audience > self.audience {
             *room = room.with_state(DeclaredState {
-                audience: Audience::None,
+                audience: self.audience,
                 ..declared
             });
         }
@@ -184,9 +185,7 @@ impl ConversationWithdrawal {
             .and_then(|before| before.room.as_ref())
             .zip(after.room.as_ref());
         let changed = rooms.filter(|(before, after)| before != after);
-        let changed = changed.filter(|(before, after)| {
-            RoomAccess::of(before) != RoomAccess::of(after) || after.audience() < before.audience()
-        });
+        let access = changed.map(|(before, after)| (RoomAccess::of(before), RoomAccess::of(after)));
         let member = |row: &RoomMember| {
             MemberAccess::changed(rows_before.iter().find(|old| old.account == row.account), row)
         };
@@ -201,7 +200,7 @@ impl ConversationWithdrawal {
             conversation,
             timestamp_ns: after.last_timestamp_ns,
             relations: parties.map(|parties| (after.relations, parties.map(AccountId::clone))),
-            room: changed.map(|(_, after)| RoomAccess::of(after)),
+            room: access.and_then(|(before, after)| (before != after).then_some(after)),
             members: rows.iter().filter_map(member).collect(),
             erased: Vec::new(),
             edited: Vec::new(),

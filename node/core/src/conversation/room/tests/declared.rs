@@ -167,15 +167,25 @@ fn audience_and_hidden_history_exclude_each_other() {
 }
 
 #[test]
-fn withdrawal_of_the_audience_outlives_a_rewind() {
-    let mut world = World::declared();
-    world.redeclare(&with_audience(Audience::Readers));
-    let before = world.state.clone();
-    world.redeclare(&with_audience(Audience::None));
-    let place = (room_conversation(&room_id()), None);
-    let logged = ConversationWithdrawal::between(place, (Some(&before), &[]), (&world.state, &[]));
-    let mut rewound = Room::clone(&before.room.unwrap());
-    logged.room.unwrap().repeat(&mut rewound, false);
-    assert_eq!(rewound.audience(), Audience::None);
-    assert!(rewound.is_run_by_backend());
+fn replay_after_a_rewind_narrows_the_audience_only_if_the_lost_commit_did() {
+    use Audience::{Readers, Writers};
+    for (stored, lost, replayed) in [
+        (Readers, Audience::None, Audience::None),
+        (Writers, Readers, Readers),
+        (Writers, Writers, Writers),
+        (Readers, Writers, Readers),
+    ] {
+        let mut world = World::declared();
+        world.redeclare(&with_audience(stored));
+        let before = world.state.clone();
+        let mut change = with_audience(lost);
+        change.settings.closed = Some(true);
+        world.redeclare(&change);
+        let place = (room_conversation(&room_id()), None);
+        let logged = ConversationWithdrawal::between(place, (Some(&before), &[]), (&world.state, &[]));
+        let mut rewound = Room::clone(&before.room.unwrap());
+        logged.room.unwrap().repeat(&mut rewound, false);
+        assert_eq!(rewound.audience(), replayed);
+        assert!(rewound.is_run_by_backend() && rewound.settings.closed);
+    }
 }
