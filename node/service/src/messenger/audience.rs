@@ -249,6 +249,18 @@ impl Service {
         mut found: AnnotatedPage,
         limit: usize,
     ) -> Result<Page, Error> {
+        // This node learns of a withdrawal later than the database, and what follows it is private.
+        let state = self
+            .runtime
+            .databases
+            .conversation_state(&room.conversation)
+            .await?;
+        if state
+            .room
+            .is_none_or(|stored| stored.audience() == Audience::None)
+        {
+            return Err(refusal(Ending::NoAudience));
+        }
         let nobody = AccountId::vacant();
         count_reactions(&self.runtime.databases, &room.conversation, &nobody, &mut found).await?;
         let page = response(found, &nobody, limit, PAGE_BYTES_MAX);

@@ -317,6 +317,7 @@ async fn deletion_of_a_writer_erases_its_messages_and_that_of_the_room_ends_watc
         .must("DELETE", "/rooms/name:class?removeMembers=true", NULL)
         .await;
     guest.event(event::ATTENDANCE_ENDED).await;
+    assert_code(guest.try_call(attend("class")).await.error, "TIM-P246");
 }
 
 #[tim_macros::scenario]

@@ -21,7 +21,7 @@ impl Room {
     /// Returns the audience that is in effect. Watchers have no windows, so a hidden history admits none.
     #[must_use]
     pub fn audience(&self) -> Audience {
-        if self.settings.history_hidden {
+        if self.cancelled || self.settings.history_hidden {
             Audience::None
         } else {
             self.declared_state().audience
