@@ -112,7 +112,8 @@ pub struct Submission {
     /// the message to be burnt was sent within a room. This replaces friendship but does not override a
     /// block. An account's conversation with itself always needs it. On a block or its removal, it means that
     /// the peer is not notified. On leaving a room, it also lifts the sender's block of that room. On a
-    /// message or reaction in a room, it means that the sender attends the room as a watcher.
+    /// message or reaction in a room, it means that the sender attends the room as a watcher, and on a revoke
+    /// also that the message is not from an earlier owner of its ID.
     pub vouched: bool,
     /// The content to store. It is opaque to this crate, unless it creates or changes a room.
     pub body: Bytes,

@@ -7,7 +7,7 @@ use crate::principal::Principal;
 use std::time::Duration;
 use tim_catalogue::protocol::MENTION_RESTRICTED;
 use tim_core::conversation::{Audience, RoomOperation};
-use tim_core::id::{ConversationId, SessionId};
+use tim_core::id::{AccountId, ConversationId, Mid, SessionId};
 use tim_node_runtime::expiring::ExpiringCache;
 use tim_node_runtime::session::AttendedRoom;
 use tim_wire::ErrorCode;
@@ -38,11 +38,15 @@ impl SendPath {
         room: &AttendedRoom,
         operation: RoomOperation,
     ) -> Result<bool, Error> {
-        use RoomOperation::{Application, Message, React};
+        use RoomOperation::{Application, Message, React, Revoke};
+        let is_allowed = match operation {
+            _ if room.details().audience() != Audience::Writers => false,
+            Message | Application | React(_) => true,
+            Revoke(mid) => self.has_sent(&from.account, room, mid).await?,
+            _ => false,
+        };
         // The home refuses the rest, unless it is the retry of a stored message.
-        if !matches!(operation, Message | Application | React(_))
-            || room.details().audience() != Audience::Writers
-        {
+        if !is_allowed {
             return Ok(false);
         }
         let databases = &self.runtime.databases;
@@ -53,5 +57,17 @@ impl SendPath {
             self.listed_by_watchers.insert(key, rewind_epoch);
         }
         Ok(true)
+    }
+
+    /// Returns whether a message is this account's, and not that of a deleted account with the same ID.
+    #[crate::boxed]
+    async fn has_sent(&self, account: &AccountId, room: &AttendedRoom, mid: Mid) -> Result<bool, Error> {
+        let databases = &self.runtime.databases;
+        let entry = databases.entry_by_mid(&room.conversation, mid).await?;
+        let Some(entry) = entry.filter(|entry| entry.sender == *account) else {
+            return Ok(false);
+        };
+        let stored = databases.find_account(account).await?;
+        Ok(stored.is_some_and(|stored| stored.created_ns <= entry.timestamp_ns))
     }
 }

@@ -184,6 +184,13 @@ async fn class_is_watched_written_and_moderated_across_nodes() {
     for client in [&mut pupil, &mut guest] {
         assert_eq!(client.message().await.od_type, REACTION);
     }
+    pupil
+        .send_struct(Command::RevokeMessage, &class.about(REVOKE, question, ""))
+        .await;
+    for client in [&mut pupil, &mut guest] {
+        assert_eq!(client.message().await.od_type, REVOKE);
+    }
+    assert!(class.page(&mut guest).await.is_empty());
     for client in [&mut teacher, &mut guest] {
         client.event_where(|event| event.viewers == Some(3)).await;
     }
@@ -199,7 +206,8 @@ async fn class_is_watched_written_and_moderated_across_nodes() {
         ..in_room(op::MUTE_MEMBER, room)
     };
     teacher.call(mute).await;
-    let reaction = class.about(REACTION, question, "-1");
+    let answer = teacher.send_text_in(room, "answer").await.mid.unwrap();
+    let reaction = class.about(REACTION, answer, "-1");
     assert!(!pupil.ack_of(Command::Message, &reaction).await.ok);
     teacher
         .performs(business::BLOCK_ROOM_MEMBER, room, Some(&pupil_id))

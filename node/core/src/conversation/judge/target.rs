@@ -35,7 +35,8 @@ impl Decider<'_> {
         // history.
         let found = self.find_message(submission, mid);
         let found = found.filter(|(_, message)| self.state.room.is_some() || !is_inherited(message));
-        let is_own = found.is_some_and(|(_, message)| message.sender == *sender && !is_inherited(message));
+        let is_own =
+            found.is_some_and(|(_, message)| self.is_own(submission, message, is_inherited(message)));
         let is_member = || {
             self.members
                 .get(sender)
@@ -92,6 +93,20 @@ impl Decider<'_> {
             _ => require(is_own, Refusal::NotTheirs)?,
         }
         Ok(Some(Target { event, seq }))
+    }
+
+    fn is_own(&self, submission: &Submission, message: &KnownEntry, is_inherited: bool) -> bool {
+        let sender = &submission.sender;
+        let is_revoke = matches!(submission.operation, Operation::Room(RoomOperation::Revoke(_)));
+        let is_excluded = if is_revoke && submission.vouched {
+            // A watcher's node has ruled out an earlier owner of the ID. What a former member sent as one
+            // stays frozen.
+            let row = self.members.get(sender);
+            row.is_some_and(|row| !row.standing.is_member() && row.windows.contains(message.seq))
+        } else {
+            is_inherited
+        };
+        message.sender == *sender && !is_excluded
     }
 
     fn reactions_max(&self) -> usize {

@@ -80,7 +80,7 @@ pub(crate) fn judge(
         RoomOperation::Application => of.speak_or_watch(EntryKind::RoomApplication, submission.vouched),
         RoomOperation::Edit(_) => of.speak(EntryKind::RoomEdit),
         RoomOperation::React(_) => of.speak_or_watch(EntryKind::RoomReaction, submission.vouched),
-        RoomOperation::Revoke(_) => of.revoke(),
+        RoomOperation::Revoke(_) => of.revoke(submission.vouched),
         RoomOperation::Delete(_) => Ok(Step::of(EntryKind::RoomRevoke)),
         RoomOperation::Mute => of.mute(submission),
         RoomOperation::Configure => of.configure(submission),

@@ -2,7 +2,7 @@
 
 use super::{Operation, Step};
 use crate::conversation::room::{MAX_MANAGERS, MAX_PROFILE_BYTES, Redeclaration, Room, RoomBody, RoomChange};
-use crate::conversation::{EntryKind, Refusal, Submission};
+use crate::conversation::{Audience, EntryKind, Refusal, Submission};
 use crate::id::{AccountId, ContentHash};
 
 impl Operation<'_> {
@@ -11,9 +11,13 @@ impl Operation<'_> {
     }
 
     /// A backend freezes its room's history by closing it, and an author's messages by removing the author.
-    pub(super) fn revoke(&self) -> Result<Step, Refusal> {
+    /// A mute does not keep a watcher from revoking, but a ban does.
+    pub(super) fn revoke(&self, is_vouched: bool) -> Result<Step, Refusal> {
         if self.room.is_run_by_backend() && !self.by_administrator {
-            if !self.is_member(self.sender) {
+            let is_writer = is_vouched
+                && self.room.audience() == Audience::Writers
+                && !self.row(self.sender).standing.is_banned();
+            if !is_writer && !self.is_member(self.sender) {
                 return Err(Refusal::NotAMember);
             }
             self.not_closed()?;

@@ -128,19 +128,20 @@ fn watcher_sends_and_reacts_without_a_row_until_it_is_muted_or_banned() {
     let own = Mid(world.done("w", "w", RoomOperation::Message).seq.0);
     world.done("w", "w", RoomOperation::React(said));
     assert!(!world.members.contains_key(&account("w")));
-    for change in [RoomOperation::Edit(own), RoomOperation::Revoke(own)] {
+    for change in [RoomOperation::Edit(own), RoomOperation::Revoke(said)] {
         assert_eq!(world.ask("w", "w", change), Err(Refusal::NotAMember));
     }
     world.done("m", "m", RoomOperation::Revoke(own));
+    let [of_muted, of_banned] = ["w", "x"].map(|by| Mid(world.done(by, by, RoomOperation::Message).seq.0));
 
     let mute = RoomMute { until_ms: i64::MAX };
     world.run("m", "w", RoomOperation::Mute, mute.to_body()).unwrap();
     assert_eq!(world.ask("w", "w", RoomOperation::Message), Err(Refusal::Muted));
+    world.done("w", "w", RoomOperation::Revoke(of_muted));
     world.done("m", "x", RoomOperation::Ban);
-    assert_eq!(
-        world.ask("x", "x", RoomOperation::Message),
-        Err(Refusal::NotAMember)
-    );
+    for operation in [RoomOperation::Message, RoomOperation::Revoke(of_banned)] {
+        assert_eq!(world.ask("x", "x", operation), Err(Refusal::NotAMember));
+    }
     world.vouched = false;
     assert_eq!(
         world.ask("y", "y", RoomOperation::Message),
