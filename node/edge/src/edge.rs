@@ -40,6 +40,8 @@ pub struct Edge {
     pub(crate) small_readers: SmallReaders,
     pub(crate) fetches: FetchLimit,
     pub(crate) detached_reads: Arc<Semaphore>,
+    /// A permit for each guest. They leave a tenth of the connections to accounts.
+    pub(crate) guests: Arc<Semaphore>,
     pub(crate) logins: Mutex<LoginLimit>,
     pub(crate) branding: Branding,
 }
@@ -53,6 +55,7 @@ impl Edge {
         let runtime = Arc::clone(&service.runtime);
         let config = &runtime.config;
         let limits = &runtime.config.limits;
+        let connections = limits.connections_max as usize;
         Ok(Self {
             admission: Arc::new(Admission::new(runtime.descriptors.client)),
             session_config: Arc::new(session_config(config)),
@@ -64,6 +67,7 @@ impl Edge {
             small_readers: SmallReaders::default(),
             fetches: FetchLimit::default(),
             detached_reads: Arc::new(Semaphore::new(DETACHED_READS_MAX)),
+            guests: Arc::new(Semaphore::new(connections - connections / 10)),
             logins: Mutex::default(),
             branding: Branding::load(&config.chat_page)?,
             runtime,

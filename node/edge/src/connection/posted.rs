@@ -38,7 +38,7 @@ impl Connection {
         if self.guest.is_some() {
             Mailbox::consume(inputs, |input| self.guest_input(input));
             self.give_up_unfinished();
-            return commands::guest::check_silence(self);
+            return commands::guest::check_deadline(self);
         }
         if self.live.is_none() {
             return self.inputs_before_login(&inputs);

@@ -15,6 +15,8 @@ pub struct Guest {
     pub domain: Tenant,
     /// The backend's names for the rooms that it may attend.
     pub(crate) rooms: Vec<String>,
+    /// When its token expires, in Unix milliseconds.
+    pub ends_ms: i64,
 }
 
 /// Returns a login's token if that claims to be a guest's.
@@ -42,5 +44,6 @@ pub async fn log_in(accounts: &Accounts, token: &str, domain: &str, from: IpAddr
     Ok(Guest {
         domain: Tenant::new(&domain),
         rooms: claims.rooms,
+        ends_ms: claims.ends.saturating_mul(1_000),
     })
 }

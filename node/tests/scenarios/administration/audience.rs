@@ -11,11 +11,19 @@ use crate::support::person::business_request;
 use crate::support::raw::{self, Raw};
 use crate::support::{eventually, http, sqlite};
 use bytes::Bytes;
+use peak_alloc::PeakAlloc;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use tim_app::{Config, ItemState, Messenger, Outgoing, Timeline, TimelineSnapshot};
+use tim_core::conversation::{Mandates, QuietRuns, Room, RoomProfile, RoomSettings};
+use tim_core::id::{AccountId, NodeName, RoomId, Seq, SessionId, Version};
+use tim_core::stream::audience::{Effect, Event, RoomRead, Snapshot};
+use tim_core::stream::{self, Streams};
+use tim_core::time::Moment;
+use tim_core::view::View;
 use tim_wire::extension::message::{BACKEND, REACTION};
 use tim_wire::extension::{COMMAND, TimFetch, TimRequest, TimResponse, event, op};
+use tim_wire::frame::empty_client_frame;
 use tim_wire::structs::business;
 use tim_wire::structs::operation::{NORMAL, REVOKE};
 use tim_wire::{Command, Encoding, TimAck, TimAuth, TimError, TimMessage, Token, WireStruct as _};
@@ -259,6 +267,11 @@ async fn guest_reaches_only_the_listed_operations_and_its_token_opens_no_account
         .await;
     assert_code(guest.try_call(attend("other")).await.error, "TIM-P245");
 
+    let Some(Token::Text(token)) = &auth.token else {
+        unreachable!("the backend's tokens are text");
+    };
+    let as_guest = class.it.call(0, token, ("GET", "/rooms/name:class"), NULL);
+    assert_eq!(as_guest.await.0, 401);
     // Only `/tim2` takes a login. The other routes of the client port need a ticket, a provider or nothing.
     for command in [Command::Register, Command::Token] {
         assert!(!raw::post(port, command, Encoding::Json, &auth).await.ok);
@@ -488,4 +501,116 @@ async fn apps_of_a_guest_and_a_writer_follow_a_deletion_a_killed_node_and_a_ban(
     for app in [guest, pupil] {
         Box::pin(app.close()).await;
     }
+}
+
+#[tim_macros::scenario]
+async fn guests_are_limited_in_requests_connections_and_time() {
+    const REQUESTS: usize = 1_000;
+    const LEEWAY_SECONDS: u64 = 30;
+    let class = Class::start(1, "[limits]\nconnections_max = 20\n").await;
+    let port = class.it.cluster.port(0);
+    let expires = tim_environment::clock::unix_time().as_secs() + 15 - LEEWAY_SECONDS;
+    let auth = backend::login_with(json!({"tim_guest": ["class"], "exp": expires}));
+    assert_eq!(Raw::logged_in(port, &auth).await.closed().await, Some(1013));
+
+    let mut eager = class.guest(0, Encoding::Thrift).await;
+    let mut accepted = 0;
+    let stop = in_room(op::STOP_ATTENDING, &class.room);
+    while accepted < REQUESTS && eager.try_call(stop.clone()).await.error.is_none() {
+        accepted += 1;
+    }
+    assert!((599..REQUESTS).contains(&accepted), "{accepted}");
+
+    let mut others = Vec::new();
+    for _ in 1..18 {
+        others.push(class.guest(0, Encoding::Thrift).await);
+    }
+    let mut one_too_many = Raw::connect(port).await;
+    one_too_many.send_struct(Command::Auth, &guest_of("class")).await;
+    let (code, reason) = one_too_many.closed_because().await.unwrap();
+    assert_eq!(code, 1013, "{reason}");
+    class.account(0, "pupil").await;
+}
+
+#[tim_macros::scenario]
+async fn slow_guest_delays_nobody_and_skips_to_the_newest_page() {
+    let class = Class::start(1, "").await;
+    let (mut teacher, _) = class.account(0, "teacher").await;
+    let mut fast = class.guest(0, Encoding::Thrift).await;
+    let mut slow = Raw::connect_with_small_window(class.it.cluster.port(0)).await;
+    slow.accepted(Command::Auth, &guest_of("class")).await;
+    slow.call(attend("class")).await;
+    let texts = ["a", "b", "c", "d", "e", "f"].map(|letter| letter.repeat(100 << 10));
+    for text in &texts {
+        teacher.send_text_in(&class.room, text).await;
+        assert_eq!(fast.message().await.data_string.as_ref(), Some(text));
+    }
+    slow.event(event::LAGGED).await;
+    // The messages before the event are queued, and so precede the answer to a ping.
+    slow.send(empty_client_frame(Command::Ping, slow.encoding)).await;
+    let mut received = 0;
+    while let Some(frame) = slow
+        .next()
+        .await
+        .filter(|frame| frame.command() != Some(Command::Ping))
+    {
+        received += usize::from(frame.command() == Some(Command::Message));
+    }
+    // 256 KiB may wait in the node, and less than a message in the kernel.
+    assert!((3..=4).contains(&received), "{received}");
+    assert_eq!(class.page(&mut slow).await.first(), texts.last());
+}
+
+/// Counts the node's tables. The connection adds one `Attendance`, whose size its own test pins.
+#[tim_macros::scenario]
+async fn watcher_takes_less_than_400_bytes_of_its_node() {
+    const WATCHERS: usize = 5_000;
+    let id = RoomId::new("stage").unwrap();
+    let room = Arc::new(Room {
+        id: id.clone(),
+        private: true,
+        founder: AccountId::system(),
+        managers: Vec::new(),
+        members: 0,
+        members_since: Seq(0),
+        quiet: QuietRuns::default(),
+        cancelled: false,
+        created_ns: 0,
+        profile: RoomProfile::default(),
+        settings: RoomSettings::default(),
+        mandates: Mandates::default(),
+    });
+    let name = NodeName::new("n0").unwrap();
+    let view = Arc::new(View::new(Vec::new()));
+    let mut node = Streams::new(stream::Config::default(), name, view, Moment(0));
+    let mut admitted = 0;
+    let before = PeakAlloc.current_usage();
+    for session in 0..WATCHERS {
+        let mut next = Some(Event::Attend {
+            session: SessionId(session as u64),
+            room: id.clone(),
+            account: None,
+        });
+        while let Some(event) = next.take() {
+            let mut effects = Vec::new();
+            node.handle(Moment(0), stream::Event::Audience(event), &mut effects);
+            for effect in effects {
+                match effect {
+                    stream::Effect::Audience(Effect::ReadRoom { ticket, .. }) => {
+                        let found = Snapshot {
+                            room: Arc::clone(&room),
+                            version: Version(1),
+                            rewind_epoch: 0,
+                        };
+                        next = Some(Event::RoomRead(ticket, RoomRead::Found(found)));
+                    }
+                    stream::Effect::Audience(Effect::Admitted(_)) => admitted += 1,
+                    _ => {}
+                }
+            }
+        }
+    }
+    let each = PeakAlloc.current_usage().saturating_sub(before) / WATCHERS;
+    assert_eq!((admitted, node.attending()), (WATCHERS, WATCHERS));
+    assert!((1..400).contains(&each), "{each} bytes");
 }

@@ -8,17 +8,24 @@ use crate::refusal::Refusal;
 use crate::session::frames::{self, Form};
 use std::sync::Arc;
 use tim_core::id::SessionId;
-use tim_core::rate::Meter;
+use tim_core::rate::{Meter, Rate};
 use tim_core::time::Moment;
 use tim_node_runtime::session::CloseReason;
 use tim_node_runtime::{clock, random};
-use tim_node_service::Error;
 use tim_node_service::accounts::guest_login::Guest;
+use tim_node_service::{Error, Limit};
 use tim_wire::extension::COMMAND;
 use tim_wire::{ClientFrame, Command, Encoding};
+use tokio::sync::OwnedSemaphorePermit;
 
 /// The largest frame, which holds a full request for authors.
 pub(crate) const FRAME_BYTES_MAX: u32 = 16 << 10;
+/// All guests share one turn at the databases, and nobody can ban the one that uses it up. The burst suffices
+/// to open all the rooms of a token.
+const REQUESTS: Limit = Limit {
+    key: "the limit of a guest's requests per minute",
+    value: 600,
+};
 
 /// What a guest's connection has in place of a session.
 #[derive(Debug)]
@@ -27,11 +34,18 @@ pub(crate) struct GuestSession {
     pub(crate) form: Form,
     pub(super) claims: Arc<Guest>,
     last_ping: Moment,
+    /// When its token expires.
+    ends: Moment,
     meter: Meter,
+    /// Counts against [`REQUESTS`].
+    guest_meter: Meter,
+    _place: OwnedSemaphorePermit,
 }
 
 impl GuestSession {
-    pub(super) fn new(guest: Guest, encoding: Encoding) -> Self {
+    pub(super) fn new(guest: Guest, encoding: Encoding, place: OwnedSemaphorePermit) -> Self {
+        let now = clock::now();
+        let left_ms = guest.ends_ms.saturating_sub(clock::wall_ms()).max(0);
         Self {
             id: random::session_id(),
             form: Form {
@@ -40,15 +54,18 @@ impl GuestSession {
                 field_bytes_max: usize::MAX,
             },
             claims: Arc::new(guest),
-            last_ping: clock::now(),
+            last_ping: now,
+            ends: now.plus_ms(left_ms.cast_unsigned()),
             meter: Meter::default(),
+            guest_meter: Meter::default(),
+            _place: place,
         }
     }
 
-    /// Returns when the client must have pinged again.
+    /// Returns when the client must have pinged again, or its token expires.
     pub(crate) fn deadline(&self, edge: &Edge) -> Moment {
         let timeout_ms = edge.runtime.config.sessions.ping_timeout_seconds * 1_000;
-        self.last_ping.plus_ms(timeout_ms)
+        self.last_ping.plus_ms(timeout_ms).min(self.ends)
     }
 }
 
@@ -78,13 +95,16 @@ pub(super) fn handle(connection: &mut Connection, frame: &ClientFrame) {
     }
 }
 
-/// Applies the limits of a session and of the node.
+/// Applies the limits of a guest, of a session and of the node.
 fn throttle(edge: &Edge, guest: &mut GuestSession, now: Moment) -> Result<(), Refusal> {
     if edge.throttle.is_off(COMMAND) {
         edge.runtime.metrics.limit_reached("sessions.commands_off");
         return Err(Refusal::switched_off(COMMAND));
     }
-    let Err((limit, too_fast)) = edge.throttle.take(&mut guest.meter, &mut Meter::default(), now) else {
+    let own = Rate::per_minute(REQUESTS.value).map_or(Ok(()), |rate| guest.guest_meter.take(&rate, now));
+    let taken = own.map_err(|too_fast| (&REQUESTS, too_fast));
+    let taken = taken.and_then(|()| edge.throttle.take(&mut guest.meter, &mut Meter::default(), now));
+    let Err((limit, too_fast)) = taken else {
         return Ok(());
     };
     edge.runtime.metrics.limit_reached(limit.key);
@@ -97,11 +117,13 @@ fn not_for_guests() -> Error {
     Error::not_for_guests("a guest can only attend and read the rooms of its token: log in with an account")
 }
 
-/// Closes the connection if the client has not pinged in time.
-pub(crate) fn check_silence(connection: &mut Connection) {
+/// Closes the connection if the client has not pinged in time, or must log in with a new token.
+pub(crate) fn check_deadline(connection: &mut Connection) {
     let now = connection.now().moment;
-    let guest = connection.guest.as_ref();
-    if guest.is_some_and(|guest| guest.deadline(&connection.edge) <= now) {
+    let Some(guest) = &connection.guest else { return };
+    if guest.ends <= now {
+        connection.out.close(CloseReason::TryLater);
+    } else if guest.deadline(&connection.edge) <= now {
         connection.out.close(CloseReason::Silent);
     }
 }

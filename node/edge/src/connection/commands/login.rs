@@ -128,7 +128,13 @@ fn accept_guest(connection: &mut Connection, guest: Guest, encoding: Encoding, a
         Ok(session) => session,
         Err(error) => return refused(connection, error.into(), encoding, attempt),
     };
-    let session = GuestSession::new(guest, encoding);
+    let Ok(place) = Arc::clone(&edge.guests).try_acquire_owned() else {
+        edge.runtime.metrics.limit_reached("limits.connections_max");
+        let refusal =
+            Refusal::overloaded("guests have nine tenths of limits.connections_max; try again later");
+        return refused(connection, refusal, encoding, attempt);
+    };
+    let session = GuestSession::new(guest, encoding, place);
     edge.runtime
         .sessions
         .insert(session.id, Arc::clone(&connection.mailbox));

@@ -29,6 +29,8 @@ pub(crate) struct GuestClaims {
     /// The backend's names for the rooms.
     pub rooms: Vec<String>,
     pub domain: Option<String>,
+    /// When a login would refuse the token, in Unix seconds.
+    pub ends: i64,
 }
 
 /// The user that a token names.
@@ -174,8 +176,14 @@ pub(super) fn guest(
     let listed = listed.filter(|rooms| (1..=GUEST_ROOMS_MAX).contains(&rooms.len()));
     let names = listed.ok_or(NO_ROOMS)?.iter();
     let rooms: Option<Vec<String>> = names.map(|name| name.as_str().map(str::to_owned)).collect();
+    #[allow(
+        clippy::cast_possible_truncation,
+        reason = "it saturates, and whole seconds suffice"
+    )]
+    let expires = claims.get("exp").and_then(Value::as_f64).ok_or(EXPIRED)? as i64;
     Ok(GuestClaims {
         rooms: rooms.ok_or(NO_ROOMS)?,
+        ends: expires.saturating_add_unsigned(config.leeway_seconds),
         domain,
     })
 }
