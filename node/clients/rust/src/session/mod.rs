@@ -294,7 +294,7 @@ impl Session {
         let taken = match command {
             Some(Command::Logout) => {
                 self.output.forced_logout = true;
-                self.output.is_device_removed = ack.n.as_deref() == Some(tim_wire::extension::DEVICE_REMOVED);
+                self.output.is_device_removed = ack.n.as_deref() == Some(extension::DEVICE_REMOVED);
                 true
             }
             Some(Command::Message | Command::RevokeMessage | Command::BurnMessage) if !ack.ok => {
