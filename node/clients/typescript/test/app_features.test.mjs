@@ -81,7 +81,7 @@ test("a read that has waited removes only the unread mark that the device has sh
   const entry = { key: "k", peer: "bob", timestamp: 1, preview: wire(2), markedUnread: true, checkpoint: "shown" };
   serve(first.socket, { history: historyOf([1, 2]), conversations: () => ({ token: "t", conversations: [entry] }) });
   await until(first.messenger.conversations, ({ length }) => length === 1);
-  first.messenger.suspend();
+  await first.messenger.suspend();
   await first.timeline.markRead(2);
   await first.messenger.close();
   const { socket, frame } = await open(context, storage);
