@@ -8,7 +8,11 @@ import { transformSync } from "esbuild";
 const CLASS = /^(?:export )?class .*\{\n(?: .*\n)*\}$/gm;
 const METHOD = /^ {2}(?:static )?(?:async |get |set )?\*?(#?\w+)\(.*\{\n(?: {3}.*\n)* {2}\}\n/gm;
 /** A member's name after a dot, in a string of its own, or in a destructuring pattern. */
-const USE = /\.(#?\w+)|"(\w+)"|(?<=[{,]\s+)(\w+)(?=[,:]|\s+[=}])/g;
+const USE = /\.(#?\w+)|["`](\w+)["`]|(?<=(?:[{,]|\*\/|\/\/.*\n)\s+)(\w+)(?=[,:]|\s+[=}])/g;
+/** The first or the last words of a name that a template or a `+` completes. */
+const FRAGMENT = /["`](\w{2,})(?=\$\{|" \+)|(?:\}|\+ ")([A-Z]\w+)(?=["`])/g;
+/** These reach a method without its name. */
+const REFLECTION = /\b(?:getOwnProperty(?:Names|Descriptors)|ownKeys)\b/;
 /** The runtime calls these. */
 const IMPLICIT = ["constructor", "handleEvent", "next", "return", "then", "throw", "toJSON", "toString", "valueOf"];
 
@@ -18,21 +22,27 @@ const toJavaScript = (file) =>
 
 /**
  * Returns the code of each SDK file that has an unused method, without it. A method stays if any code that stays has
- * its name, whatever the object, so the SDK must not compute the name of a method.
+ * its name, or could build it, whatever the object. It fails if any code could list the methods of a class.
  * @param {string[]} files All code that runs with the page.
  * @param {(file: string) => boolean} isSdk
  */
 export function withoutUnusedMethods(files, isSdk) {
   const used = new Set(IMPLICIT);
+  /** @type {RegExp[]} */
+  const built = [];
   /** @param {string} code */
   function addUses(code) {
     for (const [, member, string, key] of code.matchAll(USE)) used.add(member ?? string ?? key);
+    for (const [, first, last] of code.matchAll(FRAGMENT)) built.push(new RegExp(first ? `^${first}` : `${last}$`));
   }
+  /** @param {{name: string}} method */
+  const isUsed = ({ name }) => used.has(name) || built.some((pattern) => pattern.test(name));
 
   /** @type {{file: string, name: string, text: string}[]} */
   let unused = [];
   const sources = new Map(files.map((file) => [file, toJavaScript(file)]));
   for (const [file, code] of sources) {
+    if (REFLECTION.test(code)) throw new Error(`${file} lists properties, which hides its calls: name each method`);
     /** @type {(text: string, name: string) => string} */
     const setAside = (text, name) => {
       unused.push({ file, name, text });
@@ -42,9 +52,9 @@ export function withoutUnusedMethods(files, isSdk) {
   }
   // A used method uses others in turn.
   for (;;) {
-    const reached = unused.filter(({ name }) => used.has(name));
+    const reached = unused.filter(isUsed);
     if (reached.length === 0) break;
-    unused = unused.filter(({ name }) => !used.has(name));
+    unused = unused.filter((method) => !reached.includes(method));
     for (const { text } of reached) addUses(text);
   }
 
