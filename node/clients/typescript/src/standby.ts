@@ -100,7 +100,7 @@ class Standby {
   #explainLogout(logout: TimError): Promise<TimError> | undefined {
     const { connection, options } = this.#host;
     const [{ url }, used] = [connection, connection.atStandby ?? options.credentials];
-    if (!("credential" in used) || logout.reason) return undefined;
+    if (!("credential" in used)) return undefined;
     const auth = { extend: { "tim.device": options.device?.id, "tim.credential": used.credential } };
     const frame = encode(Command.Extension, { auth, request: { id: 1, op: "conversations", limit: 1 } });
     return new Promise((resolve) => {

@@ -155,6 +155,8 @@ export class AddressSession {
   async #explainEnd(error) {
     const { client } = this.#local;
     const status = client.state === "online" ? await client.network.status().catch(() => undefined) : undefined;
+    // A removal or a new password ends both sessions, and the login form then says why.
+    if (client.state === "closed") return;
     if (status && status.state !== "active") {
       return toast(t`Your network chats are disconnected. This server may no longer host your address.`);
     }

@@ -40,8 +40,7 @@ export async function eraseRemoved({ client, messenger }, name) {
  * @param {TimError} error Why the session has ended.
  */
 export async function handleRefusal(error) {
-  if (isDeviceRemoved(error)) return t`This device was removed. Its messages and keys are erased.`;
-  if (error.code === Code.Token) return describe(error, "login");
+  if (isDeviceRemoved(error) || error.code === Code.Token) return describe(error, "login");
   // Any other error may be temporary, and a login elsewhere leaves the credential valid.
   const login = currentLogin();
   const isRevoked = error.kind === "loggedOut" && login?.signOn && (await (await signOn()).isRefused(login));

@@ -2,7 +2,7 @@
 
 import { toast } from "./dom.js";
 import { language, t } from "./i18n.js";
-import { TimError } from "@timcluster/client";
+import { isDeviceRemoved, TimError } from "@timcluster/client";
 
 /** @import { Conversation } from "@timcluster/client" */
 /** @import { TimelineItem } from "@timcluster/client/app" */
@@ -125,6 +125,7 @@ export const whyUnreadable = ({ reason, explanation }) =>
  */
 export function describe(error, context) {
   if (!(error instanceof TimError)) return error instanceof Error ? error.message : String(error);
+  if (isDeviceRemoved(error)) return t`This device was removed. Its messages and keys are erased.`;
   if (error.kind === "loggedOut") {
     return t`You were logged out by a login elsewhere, a password change or an administrator.`;
   }
