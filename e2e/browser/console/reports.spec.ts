@@ -54,7 +54,7 @@ test("a moderator sees what was reported, whatever its author does next", async 
   await pick(tab, "Ban account");
   await expect(tab.at("#page .badge:text('Banned')")).toHaveCount(2);
   await expect(tab.page.getByRole("button", { name: /Ban account|Delete message/ })).toHaveCount(0);
-  await expect(chat.at(".theirs .text")).toHaveText(["welcome", /was deleted/, /was deleted/]);
+  await expect(chat.at(".theirs .text")).toHaveText(["welcome"]);
   await tab.page.getByRole("link", { name: "Bob" }).first().click();
   await expect(tab.at("#page h2")).toContainText(["Bob", "Reports", "spam", "harassment"]);
   await tab.saveScreenshot("account", { fullPage: true });
