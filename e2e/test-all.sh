@@ -284,9 +284,29 @@ build_tier() {
     if runs kubernetes || runs images; then step "build the test cluster" e2e/cluster/cluster build; fi
 }
 
-# One thing at a time: beside a compiler, tests get too little CPU time.
+# Runs a tier at the lowest priority, for a subshell. Prints the assignments that add its results to those of the parent.
+background_tier() {
+    renice -n 19 -p "$BASHPID" >/dev/null
+    passed=0 failed=0 failed_logs=() step_times=() tier_times=()
+    timed tier_times "$1" "${1}_tier" >"$logs/.background" 2>&1
+    echo "passed=\$((passed + $passed)) failed=\$((failed + $failed)) failed_logs+=(${failed_logs[*]@Q})"
+    echo "step_times+=(${step_times[*]@Q}) tier_times+=(${tier_times[*]@Q})"
+}
+
+# The Kubernetes scenarios leave a third of the CPU time idle, and the lints have no timeouts.
+kubernetes_beside_style() {
+    local style
+    background_tier style >"$logs/.results" &
+    style=$!
+    timed tier_times kubernetes kubernetes_tier
+    wait "$style" || step "the tier style has finished" false
+    cat "$logs/.background"
+    eval "$(cat "$logs/.results")"
+}
+
+# Otherwise one thing at a time: beside a compiler, tests get too little CPU time.
 run_tiers() {
-    local tier
+    local tier together=
     if runs install; then timed tier_times install install_tier || return; fi
     for tier in default processes servers kubernetes images mysql upgrade bindings; do
         if runs "$tier"; then
@@ -295,8 +315,14 @@ run_tiers() {
         fi
     done
     memory=$(memory_directory) || echo "test databases stay on disk: /dev/shm is noexec or has less than $TMPFS_GB_MIN GB available"
+    # With --full, the tier `kubernetes` begins with a build.
+    if runs style && runs kubernetes && [ -z "${TIM_TEST_FULL:-}" ]; then together=1; fi
     for tier in "${ALL_TIERS[@]:1}"; do
-        if runs "$tier"; then timed tier_times "$tier" "${tier}_tier"; fi
+        case $together$tier in
+            1style) ;;
+            1kubernetes) kubernetes_beside_style ;;
+            *) if runs "$tier"; then timed tier_times "$tier" "${tier}_tier"; fi ;;
+        esac
     done
 }
 timed tier_times total run_tiers
