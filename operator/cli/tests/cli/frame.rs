@@ -277,7 +277,16 @@ fn every_code_is_explained_offline() {
         let words: Vec<String> = text(&output).split_whitespace().map(str::to_owned).collect();
         words.join(" ")
     };
-    for cause in tim_catalogue::all() {
+    let all = place.run(&["explain", "--output", "json"]);
+    let all: serde_json::Value = serde_json::from_slice(&all.stdout).unwrap();
+    for (index, cause) in tim_catalogue::all().enumerate() {
+        let listed = &all["codes"][index];
+        let fields = ["code", "what", "why", "meaning", "remedy"].map(|field| listed[field].as_str());
+        let parts = [cause.code, cause.what, cause.why, cause.meaning, cause.remedy];
+        assert_eq!(fields, parts.map(Some));
+    }
+    // Each call starts a process, and one function shows all codes.
+    for cause in tim_catalogue::all().step_by(20) {
         let said = explained(cause.code);
         for part in [cause.code, cause.what, cause.why, cause.meaning, cause.remedy] {
             assert!(said.contains(part), "{}: {part}\n{said}", cause.code);
