@@ -44,7 +44,8 @@ impl Functions {
             self.all.insert(name.to_owned());
         }
         for call in source.split("\non_every_engine!(").skip(1) {
-            let entries = call.split_once(");").unwrap().0.split(',').map(str::trim);
+            let list = call.split_once(");").unwrap().0;
+            let entries = list.trim_start_matches("full_mariadb:").split(',').map(str::trim);
             let without_attributes = entries.filter(|entry| !entry.contains('#'));
             self.default_tests.extend(without_attributes.map(str::to_owned));
         }

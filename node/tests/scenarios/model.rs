@@ -174,7 +174,13 @@ async fn histories_of_the_other_seeds_agree_with_the_model() {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn linked_data_centers_agree_with_the_model() {
-    check_seeds(Mode::DataCenters, seeds_or(LINKED_SEEDS)).await;
+    check_seeds(Mode::DataCenters, seeds_or(&LINKED_SEEDS[..1])).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_linked_data_centers_agree_on_the_other_seeds() {
+    check_seeds(Mode::DataCenters, LINKED_SEEDS[1..].to_vec()).await;
 }
 
 #[tim_macros::scenario]
@@ -186,7 +192,7 @@ async fn cut_data_centers_converge() {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn federated_clusters_converge() {
-    check_seeds(Mode::Federation, seeds_or(&[0, 1])).await;
+    check_seeds(Mode::Federation, seeds_or(&[0])).await;
 }
 
 /// Each batch of 100 seeds has new nodes, so that their databases stay small. A seed has the same mode in

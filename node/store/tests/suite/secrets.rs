@@ -15,7 +15,7 @@ use crate::replication::site::Site;
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, append_one, on_every_engine, submission};
 
-on_every_engine!(database_dump_contains_no_plaintext);
+on_every_engine!(full_mariadb: database_dump_contains_no_plaintext);
 
 /// A SQLite page has 4 KiB, so the small message shares a page and the large one has overflow pages.
 #[tokio::test]

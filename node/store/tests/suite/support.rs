@@ -28,23 +28,28 @@ pub(crate) enum Engine {
 
 /// Declares one test per engine for each asynchronous function that takes the engine. Attributes apply to the
 /// SQLite case.
+///
+/// A list that begins with `full_mariadb:` runs on MariaDB only with `--full`. Use it for long tests whose
+/// statements other tests send to MariaDB too.
 macro_rules! on_every_engine {
-    ($($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
+    ($mariadb:ident: $($(#[$attribute:meta])* $test:ident),+ $(,)?) => {
         mod sqlite { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] $(#[$attribute])*
             async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::Sqlite)).await; })+ }
-        crate::support::on_every_server!($($test),+);
+        crate::support::on_every_server!($mariadb: $($test),+);
     };
+    ($($tests:tt)+) => { crate::support::on_every_engine!(mariadb: $($tests)+); };
 }
 pub(crate) use on_every_engine;
 
 /// As [`on_every_engine`], without SQLite.
 macro_rules! on_every_server {
-    ($($test:ident),+ $(,)?) => {
+    ($mariadb:ident: $($test:ident),+ $(,)?) => {
         mod postgres { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] #[ignore = "needs a database server"]
             async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::Postgres)).await; })+ }
-        mod mariadb { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] #[ignore = "needs a database server"]
+        mod $mariadb { $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)] #[ignore = "needs a database server"]
             async fn $test() { crate::support::within_limit(super::$test(crate::support::Engine::MariaDb)).await; })+ }
     };
+    ($($tests:tt)+) => { crate::support::on_every_server!(mariadb: $($tests)+); };
 }
 pub(crate) use on_every_server;
 

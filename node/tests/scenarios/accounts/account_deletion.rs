@@ -225,8 +225,8 @@ async fn deletion_survives_a_node_crash_on_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn deletion_survives_a_node_crash_on_postgresql() {
+#[ignore = "slow"]
+async fn full_deletion_survives_a_node_crash_on_postgresql() {
     deletion_survives_a_node_crash(Some(Kind::Postgres)).await;
 }
 

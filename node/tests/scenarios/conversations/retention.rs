@@ -143,8 +143,8 @@ async fn each_kind_has_its_own_retention_on_sqlite() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn each_kind_has_its_own_retention_on_postgresql() {
+#[ignore = "slow"]
+async fn full_each_kind_has_its_own_retention_on_postgresql() {
     each_kind_has_its_own_retention(Some(Kind::Postgres)).await;
 }
 

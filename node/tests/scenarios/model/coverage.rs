@@ -130,7 +130,7 @@ fn default_seeds_have_allowed_and_refused_call_signals() {
     );
 }
 
-/// The seeds have one policy, so that one deployment serves them.
+/// The seeds have one policy, so that one deployment serves them. All but the first need `--full`.
 #[test]
 fn linked_seeds_cover_what_is_replicated() {
     let actions =

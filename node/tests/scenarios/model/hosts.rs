@@ -23,6 +23,11 @@ async fn check(sdk: &Sdk, seeds: impl IntoIterator<Item = u64>) {
     }
 }
 
+async fn check_typescript(seed: u64) {
+    let output = tempfile::TempDir::new().unwrap();
+    check(&Sdk::typescript(output.path()), [seed]).await;
+}
+
 #[tim_macros::scenario]
 async fn confirmed_writes_survive_either_host() {
     check(&Sdk::Rust, 0..2).await;
@@ -37,6 +42,12 @@ async fn full_histories_with_the_rust_sdk() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Node and its package ws; run by e2e/test-all.sh processes"]
 async fn typescript_sdk_passes_the_same_histories() {
-    let output = tempfile::TempDir::new().unwrap();
-    check(&Sdk::typescript(output.path()), 0..2).await;
+    // This seed has the restores, after which only the SDK's outbox holds the writes.
+    check_typescript(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn full_typescript_sdk_survives_the_other_faults() {
+    check_typescript(0).await;
 }

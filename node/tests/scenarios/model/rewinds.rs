@@ -63,7 +63,7 @@ async fn corrected_dsn_loses_nothing() {
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
-async fn corrected_dsn_loses_nothing_in_the_other_phases() {
+async fn full_corrected_dsn_loses_nothing_in_the_other_phases() {
     check_seeds(generator::history_with_mistakes, coverage::SEEDS[1..].to_vec()).await;
 }
 

@@ -429,8 +429,12 @@ async fn journey(server: Option<&Server>, phases: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "starts processes"]
-async fn one_to_four_partitions_and_back_with_a_rollback() {
-    journey(None, &["Copying", "RollingBack(CuttingOver) moved"]).await;
+async fn split_is_rolled_back_despite_killed_coordinators() {
+    let phases = ["Copying", "RollingBack(CuttingOver) moved"];
+    let mut it = Scenario::start([None; 4], &phases).await;
+    split_and_roll_back(&mut it).await;
+    split_and_cancel(&mut it).await;
+    it.check(&phases).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -458,8 +458,8 @@ async fn full_hanging_or_unreachable_target_shows_its_cause_and_can_be_cancelled
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "starts processes"]
-async fn split_on_mariadb_cuts_over_while_clients_send_without_a_pause() {
+#[ignore = "slow"]
+async fn full_split_on_mariadb_cuts_over_while_clients_send_without_a_pause() {
     let mut server = Server::start(Kind::MariaDb).unwrap();
     // With a binary log, the cleanup would wait five minutes for possible replicas.
     server.restart_with(&["--skip-log-bin"]).unwrap();

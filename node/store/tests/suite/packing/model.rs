@@ -24,7 +24,7 @@ use super::{EAGER, carrier, erase_account, forms};
 use crate::room::Room;
 use crate::support::{EPOCH, Engine, Fresh, NOW_NS, Pair, account, on_every_engine, submission, whole};
 
-on_every_engine!(packed_history_equals_unpacked_history);
+on_every_engine!(full_mariadb: packed_history_equals_unpacked_history);
 
 const STEP_NS: i64 = 1_000_000_000;
 const MEMBERS: [&str; 3] = ["alice", "bob", "carol"];

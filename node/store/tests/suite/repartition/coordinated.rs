@@ -19,7 +19,7 @@ use super::fixture::*;
 use super::writers::{Load, Writers};
 use crate::support::on_every_engine;
 
-on_every_engine!(move_completes_despite_repeated_coordinator_changes);
+on_every_engine!(full_mariadb: move_completes_despite_repeated_coordinator_changes);
 
 /// The control group's state, which outlives each coordinator.
 pub(super) struct Coordination {

@@ -13,7 +13,7 @@ use super::fixture::*;
 use crate::jobs::expire;
 use crate::support::{EPOCH, Engine, Fresh, Pair, database_name, on_every_engine};
 
-on_every_engine!(copy_follows_deletions_at_any_step);
+on_every_engine!(full_mariadb: copy_follows_deletions_at_any_step);
 
 const ACTIONS: usize = 40;
 

@@ -8,7 +8,7 @@ use tim_store::{FenceState, repartition};
 use super::fixture::*;
 use crate::support::{EPOCH, Engine, database_name, on_every_engine};
 
-on_every_engine!(
+on_every_engine!(full_mariadb:
     delayed_preparation_does_not_block_an_overlapping_range,
     part_of_a_moved_range_moves_back,
 );

@@ -18,6 +18,8 @@ use tim_wire::{Command, Encoding};
 
 /// The actors whose requests are lines of the table.
 const LOCAL: [&str; 2] = ["me", "root"];
+/// How many of their tables are broken without `--full`.
+const QUICK_TABLES: usize = 7;
 
 /// Returns the tables whose line has one of these actors. Fails if any table of the schema has no line.
 fn tables(actors: &[&str]) -> Vec<(String, Line)> {
@@ -61,8 +63,22 @@ pub(super) async fn start() -> (TestCluster, App, PushReceiver) {
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn of_one_cluster() {
-    let (cluster, mut app, _push) = Box::pin(start()).await;
     let tables = tables(&LOCAL);
+    let quick = &tables[..QUICK_TABLES];
+    for actor in LOCAL {
+        assert!(quick.iter().any(|(_, line)| line.actor == actor), "{actor}");
+    }
+    Box::pin(check_local(quick)).await;
+}
+
+#[tim_macros::scenario]
+#[ignore = "slow"]
+async fn full_all_of_one_cluster() {
+    Box::pin(check_local(&tables(&LOCAL))).await;
+}
+
+async fn check_local(tables: &[(String, Line)]) {
+    let (cluster, mut app, _push) = Box::pin(start()).await;
     for (index, (table, line)) in tables.iter().enumerate() {
         if line.actor == "me" {
             app.log_in().await;

@@ -159,8 +159,9 @@ fn default_seeds_cover_every_stage_and_kind_of_loss() {
     require(SEEDS, 0..20, Cases::of, wanted(cases));
 }
 
+/// Only `--full` runs the second seed, so the first must have every kind.
 #[test]
-fn default_seeds_cover_every_stage_and_kind_of_mistake() {
+fn seeds_cover_every_stage_and_kind_of_mistake() {
     let cases = |seed| {
         let (placement, events) = history_with_mistakes(seed);
         let mut world = World::new(placement);
