@@ -18,8 +18,8 @@ const CLOSE_DRAINING = 1012;
 const CLOSE_RECONNECTING = 4000;
 
 /**
- * `token` is a login token, a JWT or a bot's credential. A function is called for the first login, and when its last
- * token has expired or is rejected. With a name and password as well, the server checks those if a login token or JWT is unusable.
+ * `token` is a login token, a JWT, also a guest's, or a bot's credential. A function is called for the first login, and when
+ * its last token has expired or is rejected. With a name and password as well, the server checks those if a login token or JWT is unusable.
  */
 export type Credentials = Account | (Partial<Account> & { token: string | (() => string | Promise<string>) });
 
@@ -272,7 +272,8 @@ export class Connection {
       this.server = ack.t?.toString();
       this.rewindEpoch = Number(ack.t2 ?? 0);
       this.#keepAlive();
-      if (!this.atStandby) this.#findDataCenters();
+      // A guest has no account, and no other data centre has its rooms.
+      if (this.account && !this.atStandby) this.#findDataCenters();
       this.#enter("online");
       return;
     }

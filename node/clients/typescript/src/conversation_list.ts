@@ -56,6 +56,8 @@ interface Synced {
 export class ConversationList {
   /** It is called while a conversation's entry changes, so it must read the list later. */
   onChange?: (conversation: Conversation) => void;
+  /** The rooms that the client attends without being a member, by `conversationId`. Their events change no entry. */
+  readonly watched = new Set<string>();
   #account: string;
   #token?: string;
   /** By the server's key. */
@@ -104,6 +106,10 @@ export class ConversationList {
 
   get(conversation: Conversation): ConversationSummary | undefined {
     return this.#view.get(conversationId(conversation));
+  }
+
+  ignores(conversation: Conversation): boolean {
+    return this.watched.has(conversationId(conversation));
   }
 
   /** Returns the server's entry, if the token covers it. */

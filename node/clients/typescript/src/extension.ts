@@ -2,7 +2,15 @@
 
 import { toAccount } from "./address.ts";
 import { TimError } from "./errors.ts";
-import { type Attachment, type Conversation, type Event, type Message, type Reaction, toMessage } from "./model.ts";
+import {
+  type Attachment,
+  type Conversation,
+  type Event,
+  type Message,
+  type Profile,
+  type Reaction,
+  toMessage,
+} from "./model.ts";
 import { fromBase64, type Int64, type Payload, toMillis } from "./wire.ts";
 
 /** `incoming` and `outgoing` are open friend requests. `blocked` means that this account has blocked the other. */
@@ -204,6 +212,23 @@ export interface OpenRoom {
   members: number;
 }
 
+/** A declared room that this session attends. */
+export interface AttendedRoom
+  extends Pick<ConversationSummary, "topic" | "kind" | "extend" | "slowModeSeconds" | "closed" | "announcement"> {
+  /** Its ID. */
+  room: string;
+  name: string;
+  /** With `writers`, watchers that have an account can also send and react. */
+  audience: "readers" | "writers";
+  /** The number of sessions that attend it, a few seconds ago. */
+  viewers: number;
+  member: boolean;
+  cover?: string;
+}
+
+/** The part of a profile that watchers see. */
+export type Author = Pick<Profile, "name" | "nickName" | "cover">;
+
 export interface Limits {
   /** 0 if the server stores no attachments. */
   attachmentBytesMax: number;
@@ -264,6 +289,8 @@ export interface Response {
     offset?: number;
     text?: string;
     rewindEpoch?: number;
+    viewers?: number;
+    reason?: string;
     receipts?: { account: string; mid: number }[];
   };
   more?: boolean;
@@ -297,6 +324,8 @@ export interface Response {
   tokenSuffix?: string;
   temporaryPassword?: boolean;
   settings?: string;
+  attended?: Omit<AttendedRoom, "kind"> & { kind?: Int64 };
+  authors?: (Author & { account: string })[];
   linkPreview?: { room: string; topic?: string; members: number; invitedBy: string };
 }
 

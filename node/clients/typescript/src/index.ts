@@ -8,6 +8,8 @@ export { type BrowserDeviceStore, type DeviceStore, indexedDbStore } from "./dev
 export type { Encryption, EncryptionStatus, Identity, KeyDevice } from "./encryption.ts";
 export { Code, type ErrorKind, isDeviceRemoved, TimError } from "./errors.ts";
 export type {
+  AttendedRoom,
+  Author,
   Contact,
   ConversationPage,
   ConversationSummary,

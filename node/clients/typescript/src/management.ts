@@ -3,6 +3,8 @@
 import { truncate } from "./attachments.ts";
 import { Code, TimError } from "./errors.ts";
 import {
+  type AttendedRoom,
+  type Author,
   type Device,
   type DirectoryOptions,
   type DirectorySettings,
@@ -169,6 +171,31 @@ export class Management extends Messaging {
    */
   async watchPresence(accounts: string[]): Promise<void> {
     await this.request("watchPresence", { accounts });
+  }
+
+  /**
+   * Starts the events of a declared room that has an audience, which need no membership. Then load its newest
+   * `historyPage`. Repeat both after each login and on `lagged`. An account needs the option `extensions`.
+   */
+  async attend(target: { name: string } | { room: string }): Promise<AttendedRoom> {
+    // Before the request, because the room's frames can precede the response.
+    const attendances = this.attendances(this.syncedList().watched);
+    const fields = "name" in target ? { name: target.name } : { room: target.room };
+    const wire = required((await this.request("attend", fields)).attended, "attended");
+    const room = { ...wire, kind: wire.kind?.toString() };
+    attendances.attended(room);
+    return room;
+  }
+
+  async stopAttending(room: string): Promise<void> {
+    const attendances = this.attendances(this.syncedList().watched);
+    await this.request("stopAttending", { room }).finally(() => attendances.ended(room));
+  }
+
+  /** Takes up to 100 accounts, and omits those whose messages or reactions the attended room has not shown lately. */
+  async authors(room: string, accounts: string[]): Promise<Map<string, Author>> {
+    const { authors = [] } = await this.request("authors", { room, accounts });
+    return new Map(authors.map(({ account, ...author }) => [account, author]));
   }
 
   /** Returns the ID of the account with exactly this login name. `domain` defaults to this account's. */

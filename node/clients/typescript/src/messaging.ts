@@ -109,7 +109,8 @@ export class Messaging extends Session {
     this.on("state", () => tokens.reset());
     this.#synchronizer = new Synchronizer(
       {
-        fetch: (token) => tokens.fetch(token),
+        // A guest has no list.
+        fetch: async (token) => (this.state === "online" && !this.account ? {} : tokens.fetch(token)),
         changed: (items) => this.notify(["conversations", items]),
         completed: () => this.onListSynced(),
         failed: (error) => this.notify(["error", error]),
@@ -467,8 +468,12 @@ export class Messaging extends Session {
     const host = {
       account: () => this.account,
       request: (op: string, fields?: object) => this.request(op, fields),
-      listedAsEncrypted: (conversation: Conversation) =>
-        isSyncing ? this.#synchronizer.list.get(conversation)?.encrypted : undefined,
+      listedAsEncrypted: (conversation: Conversation) => {
+        const { list } = this.#synchronizer;
+        // A room with an audience is plain, and the server would refuse a watcher's question.
+        if (list.ignores(conversation)) return false;
+        return isSyncing ? list.get(conversation)?.encrypted : undefined;
+      },
       timeoutMs: this.timeoutMs,
       outboxSize: this.outboxSize,
     };

@@ -234,6 +234,12 @@ export interface Events {
   keys: undefined;
   /** The server may have lost recent data, and assigns its `mid`s again. Discard every `mid`, and reload. */
   rewind: { epoch: number };
+  /** The number of sessions that attend a room has changed. */
+  viewers: { room: string; viewers: number };
+  /** This session may have missed anything in an attended room. Discard its messages, attend again, and load them. */
+  lagged: { room: string };
+  /** `reason` is `withdrawn`, `banned`, or `unavailable`, after which `attend` can be retried. */
+  attendanceEnded: { room: string; reason: string };
   /** The new value of `client.conversations`. */
   conversations: readonly ConversationSummary[];
   /** The new value of `client.network.waiting`. */
@@ -246,7 +252,7 @@ export interface Events {
   stream: { room: string; from: string; dtype: number; data: Uint8Array };
   notice: Notice;
   presence: Presence & { account: string; offline: boolean };
-  /** All offline messages have been delivered. Follows every login. */
+  /** All offline messages have been delivered. Follows every login of an account. */
   synced: undefined;
   /** `error` is the cause of `reconnecting`, and of a `closed` that the application did not request. */
   state: { state: "connecting" | "online" | "reconnecting" | "closed"; error?: TimError };

@@ -61,6 +61,10 @@ export class Outbox {
     this.#timeoutMs = timeoutMs;
   }
 
+  get hasCalls(): boolean {
+    return this.#jobs.length > 0;
+  }
+
   add({ kind, command, payload, hasMid }: Request, now: number, settle: Job["settle"]): void {
     if (this.#jobs.length >= this.#capacity) {
       settle(new TimError("queueFull", `${this.#capacity} calls are pending; await some, or raise outboxSize`));

@@ -1,5 +1,6 @@
 // Joins the connection, the outbox and the inbox, and dispatches events.
 
+import { Attendances } from "./attendances.ts";
 import { backoffMs } from "./backoff.ts";
 import { Connection, type ConnectionOptions, type State } from "./connection.ts";
 import { isOutage, outdatedMid, rejection, TimError } from "./errors.ts";
@@ -38,6 +39,8 @@ export abstract class Session {
   /** Runs the calls of an address, once its module has loaded. */
   #standby?: Promise<Call | undefined>;
   #outbox: Outbox;
+  /** Set once the application attends a room. */
+  #attendances?: Attendances;
   #inbox = new Inbox(
     (event) => this.#dispatch(event),
     (error) => this.notify(["error", error]),
@@ -72,7 +75,7 @@ export abstract class Session {
     });
   }
 
-  /** This account's ID. Empty until the first login. */
+  /** This account's ID. Empty until the first login, and for a guest. */
   get account(): string {
     return this.#connection.account;
   }
@@ -185,6 +188,18 @@ export abstract class Session {
     }).catch(() => (this.#standby = undefined));
   }
 
+  /** `watched` is the same in each call. */
+  protected attendances(watched: Set<string>): Attendances {
+    this.#attendances ??= new Attendances({
+      watched,
+      account: () => this.account,
+      post: (request) => this.post(Command.Extension, request),
+      emit: (event) => this.#inbox.push([{ event }], () => {}),
+      inOrder: (step) => void this.drained().then(step),
+    });
+    return this.#attendances;
+  }
+
   protected updatePassword(password: string): void {
     this.#connection.updatePassword(password);
   }
@@ -229,7 +244,9 @@ export abstract class Session {
     clearTimeout(this.#syncTimer);
     if (change.state === "online") {
       this.#learnEpoch(this.#connection.rewindEpoch);
-      this.post(Command.Offline);
+      // A guest has no offline messages.
+      if (this.account) this.post(Command.Offline);
+      this.#attendances?.loggedIn(this.#outbox);
     } else {
       this.#growing.discardAll();
       this.writers.clear();
@@ -247,6 +264,7 @@ export abstract class Session {
   #receive(frame: Frame): void {
     const { command, payload, syncId } = frame;
     const { generation } = this.#connection;
+    this.#attendances?.inspect(frame);
     // A sync id is valid only on the connection that delivered it.
     const confirm = () =>
       syncId && generation === this.#connection.generation && this.#connection.send(confirmation(syncId));

@@ -82,12 +82,13 @@ export class Synchronizer {
 
   /** The list has changed in a way that cannot be predicted. */
   invalidate(conversation?: Conversation): void {
+    if (conversation && this.list.ignores(conversation)) return;
     if (conversation) this.predict(conversation, { isStale: true });
     this.#schedule(DELAY_MS[Accuracy.Unknown]);
   }
 
   predict(conversation: Conversation, changes: Changes): void {
-    if (!this.#isAutomatic) return;
+    if (!this.#isAutomatic || this.list.ignores(conversation)) return;
     const accuracy = this.list.predict(conversation, changes);
     // A running sync may still cover the changes, and checks them when it ends.
     if (!this.#isRunning) this.#schedule(DELAY_MS[accuracy]);

@@ -74,7 +74,7 @@ const STOPPED_BY_CLIENT = {
 
 /** The server's table of write paths has these, unless they are a part of a shared room's content. */
 const DECIDED_BY_SERVER = "transient revoked burned reaction read growing discarded pins profile stream notice presence";
-const NOT_FROM_A_USER = "system gap changed keys rewind conversations waiting synced state error";
+const NOT_FROM_A_USER = "system gap changed keys rewind viewers lagged attendanceEnded conversations waiting synced state error";
 
 async function privateContact({ client }, account) {
   const [events, pending] = [[], [{ contact: "c", message: { id: "m" } }]];

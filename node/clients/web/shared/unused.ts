@@ -1,4 +1,4 @@
-// Replaces the SDK's modules that the page never calls: `Messenger.search`, `Messenger.nextEvent` and
+// Replaces the SDK's modules that the page never calls: `attend`, `Messenger.search`, `Messenger.nextEvent` and
 // `Timeline.download`. The page imports `nameMatcher`, the records of calls, the steps of a sign-on and the recovery
 // key's functions from their own modules. A browser needs no fallbacks.
 
@@ -23,7 +23,12 @@ export class MediaCache {
 
 export const readCache = async () => [];
 
+/** The page's options are fixed. */
+export function checkOptions(): void {}
+
 export {
+  omitted as Attendances,
+  omitted as AttendedRooms,
   omitted as readEvents,
   omitted as callRecord,
   omitted as formatDuration,

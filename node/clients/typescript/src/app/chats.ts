@@ -227,6 +227,7 @@ export class Chats {
     else if (name === "revoked" || name === "burned") change = (state) => state.erase(value.mid);
     else if (name === "gap") change = (state) => state.reset();
     else return;
+    if (this.parts.client.syncedList().ignores(value.conversation)) return;
     const chat = this.#chat(value.conversation);
     await chat.update(change);
     if (name === "gap") this.#viewOf(value.conversation)?.pinsChanged();

@@ -26,4 +26,4 @@ export {
   webStorage,
 } from "./storage.ts";
 export { tabTurn } from "./tabs.ts";
-export type { Timeline, TimelineSnapshot } from "./timeline.ts";
+export type { AttendedSnapshot, AttendedTimeline, Timeline, TimelineSnapshot } from "./timeline.ts";

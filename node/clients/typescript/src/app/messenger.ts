@@ -9,6 +9,7 @@ import type { Conversation, Profile, Room } from "../model.ts";
 import { cancellable } from "../platform.ts";
 import { endSignOn, type SignOnLogout } from "../sign_on.ts";
 import { AppClient } from "./app_client.ts";
+import { AttendedRooms } from "./attended_rooms.ts";
 import { Chats, type UnsentMessage } from "./chats.ts";
 import type { Context } from "./context.ts";
 import type { PushRecord } from "./deferred.ts";
@@ -26,7 +27,7 @@ import { readSaved, type Saved } from "./saved.ts";
 import { StorageError } from "./storage.ts";
 import { draftsOnly, Key, Store } from "./store.ts";
 import { Tab } from "./tabs.ts";
-import type { Timeline } from "./timeline.ts";
+import type { AttendedTimeline, Timeline } from "./timeline.ts";
 
 /** How long an open socket may take to show that it still works. */
 const PROBE_MS = 3000;
@@ -34,7 +35,7 @@ const UNREGISTER_MS = 2000;
 
 export interface Status {
   state: State | "suspended";
-  /** Empty until the device's first login. */
+  /** Empty until the device's first login, and for a guest. */
   account: string;
   /**
    * Why it is closed. `loginRequired`: the server has refused or ended the login. `loggedOut`: the application has.
@@ -70,6 +71,7 @@ export class Messenger {
   #client: AppClient;
   #context: Context;
   #chats: Chats;
+  #attended?: AttendedRooms;
   #saved: Pick<Saved, "device" | "lostKeys">;
   #profiles: Directory<Profile>;
   #rooms: Directory<Room>;
@@ -193,6 +195,15 @@ export class Messenger {
   /** Returns the same object for the same conversation. It loads its messages while it has a subscriber. */
   timeline(conversation: Conversation): Timeline {
     return this.#chats.view(conversation);
+  }
+
+  /**
+   * Returns the same timeline for the same name of a declared room that has an audience. It attends the room while it has
+   * a subscriber or a message to send. Unless the account is a member, the room is not stored or listed.
+   */
+  attend(name: string): AttendedTimeline {
+    this.#attended ??= new AttendedRooms(this.#context);
+    return this.#attended.view(name);
   }
 
   /**

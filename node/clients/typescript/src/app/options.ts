@@ -1,6 +1,7 @@
 // The options of a `Messenger`, and their defaults.
 
 import type { ClientOptions } from "../messaging.ts";
+import { checkOptions } from "./option_rules.ts";
 import type { AppStorage } from "./storage.ts";
 
 export type LogLevel = "error" | "warn" | "info" | "debug";
@@ -36,18 +37,9 @@ export interface MessengerOptions extends Omit<ClientOptions, "sync" | "extensio
 export type Settings = ReturnType<typeof toSettings>;
 
 export function toSettings(options: MessengerOptions) {
+  checkOptions(options);
   const { storage, keep = "all", messagesMax = 1000, pageMessages = 50, resendWithinMs = Infinity } = options;
   const { mediaCacheBytes = keep === "all" ? 64 << 20 : 0 } = options;
-  if (!storage?.read || !storage.write) throw new TypeError("the option storage needs the methods read and write");
-  const rules = {
-    'keep must be "all" or "drafts"': keep === "all" || keep === "drafts",
-    "messagesMax must be at least 1": Number.isInteger(messagesMax) && messagesMax >= 1,
-    "pageMessages must be from 1 to 100": Number.isInteger(pageMessages) && pageMessages >= 1 && pageMessages <= 100,
-    "mediaCacheBytes and resendWithinMs must be at least 0": mediaCacheBytes >= 0 && resendWithinMs >= 0,
-    'history needs keep: "drafts"': keep === "drafts" || !options.history,
-    'durableEvents needs keep: "all"': keep === "all" || !options.durableEvents,
-  };
-  for (const [rule, holds] of Object.entries(rules)) if (!holds) throw new RangeError(rule);
   const { tabs = storage.sharedAs } = options;
   return { ...options, keep, messagesMax, pageMessages, mediaCacheBytes, resendWithinMs, tabs };
 }

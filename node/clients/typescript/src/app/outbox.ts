@@ -64,7 +64,7 @@ interface Entry {
 }
 
 interface Host extends Context {
-  readonly events: EventLog;
+  readonly events: Pick<EventLog, "add">;
   changed(chat: Chat): void;
 }
 

@@ -1,7 +1,7 @@
 // What an application sees of one conversation.
 
 import type { DownloadOptions } from "../attachments.ts";
-import type { Preferences, ReactionPage } from "../extension.ts";
+import type { AttendedRoom, Author, Preferences, ReactionPage } from "../extension.ts";
 import type { ForwardOptions } from "../forward.ts";
 import type { StreamOptions } from "../message_writer.ts";
 import type { Conversation, EditedContent, Message } from "../model.ts";
@@ -92,4 +92,25 @@ export interface Timeline extends Observable<TimelineSnapshot> {
     options?: StreamOptions,
   ): Promise<{ id: string; mid: number }>;
   stopStream(item: Pick<TimelineItem, "from" | "id">): Promise<void>;
+}
+
+export interface AttendedSnapshot extends TimelineSnapshot {
+  /** Undefined until the server has admitted this session for the first time. */
+  room?: AttendedRoom;
+  /** The number of sessions that attend the room, a few seconds ago. */
+  viewers: number;
+  /** Why the attendance has ended: `withdrawn`, `banned`, or the `TIM-P` code of another refusal. `refresh` tries again. */
+  ended?: string;
+  /** Whether the room is watched by a guest, by an audience of `readers`, not yet or no longer. */
+  isReadOnly: boolean;
+  /** The senders of the items, by account. They follow their messages within about a second. */
+  authors: Readonly<Record<string, Author>>;
+}
+
+/**
+ * It has no receipts or typing indicators, and its unsent messages and draft stay in memory. A watcher can only read, send,
+ * react and revoke. `conversation.room` is empty until the snapshot has `room`.
+ */
+export interface AttendedTimeline extends Timeline {
+  readonly getSnapshot: () => AttendedSnapshot;
 }

@@ -47,8 +47,8 @@ export class TimelineView implements Timeline {
   #host: TimelineHost;
   #chat: Chat;
   #snapshot = new Computed<TimelineSnapshot>(
-    (previous) => this.#compute(previous),
-    () => this.#subscribersChanged(),
+    (previous) => this.compute(previous),
+    () => this.subscribersChanged(),
   );
   readonly getSnapshot = this.#snapshot.getSnapshot;
   readonly subscribe = this.#snapshot.subscribe;
@@ -334,7 +334,7 @@ export class TimelineView implements Timeline {
     await moved.finally(() => this.changed());
   }
 
-  #subscribersChanged(): void {
+  protected subscribersChanged(): void {
     const { hasSubscribers } = this.#snapshot;
     if (hasSubscribers === this.#chat.shown > 0) return;
     [this.#chat.shown, this.#error] = [hasSubscribers ? this.#window.needed : 0, undefined];
@@ -354,7 +354,7 @@ export class TimelineView implements Timeline {
   async #fetch(): Promise<void> {
     const chat = this.#chat;
     if (this.#isFetching || this.#error || chat.shown === 0 || !chat.isLoaded || !this.#host.login()) return;
-    if (!this.#hasReceipts && !chat.isSystem) void this.#fetchReceipts();
+    if (!this.#hasReceipts && !chat.isSystem) void this.fetchReceipts();
     const high = this.#window.isMoving ? undefined : this.#window.unverified;
     if (high === undefined) return;
     this.#isFetching = true;
@@ -382,7 +382,7 @@ export class TimelineView implements Timeline {
   }
 
   /** The timeline works without them, and the next login fetches them again. */
-  async #fetchReceipts(): Promise<void> {
+  protected async fetchReceipts(): Promise<void> {
     const [{ client }, { rewinds }, wantsAll] = [this.#host, this.#chat.state, this.#wantsAllReceipts];
     if (!wantsAll && (this.#chat.summary?.members ?? 0) > SMALL_ROOM_MEMBERS_MAX) return;
     [this.#hasReceipts, this.#wantsAllReceipts] = [true, false];
@@ -422,7 +422,7 @@ export class TimelineView implements Timeline {
     );
   }
 
-  #compute(previous?: TimelineSnapshot): TimelineSnapshot {
+  protected compute(previous?: TimelineSnapshot): TimelineSnapshot {
     const [chat, window, isOnline] = [this.#chat, this.#window, this.#host.login() > 0];
     const [draft, isVerified] = [this.#host.drafts.get(chat), window.unverified === undefined && !window.isMoving];
     return {
