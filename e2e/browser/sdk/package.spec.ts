@@ -248,7 +248,7 @@ test("the React example chats offline and in two tabs, encrypts, and logs out", 
 });
 
 test("the tutorial Add chat to your app leads from a manifest to a dispute", async ({ cluster, page }) => {
-  const { address, output, sendAs, stop } = await followTutorial(app, cluster.cli);
+  const { address, output, sendAs, stop } = await followTutorial("add-chat", app, cluster.cli);
   const visit = (name: string, rest = "") => page.goto(`${address}/?user=${name}@example.org${rest}`);
   const [cards, messages, tabs] = [page.getByRole("article"), page.locator("p"), page.getByRole("tab")];
   try {
@@ -297,6 +297,35 @@ test("the tutorial Add chat to your app leads from a manifest to a dispute", asy
     await expect(page.getByRole("alert")).toHaveText("bob@example.org is not a member of order-1002");
     await visit("mallory");
     await expect(page.getByRole("alert")).toContainText("TIM-P161");
+  } finally {
+    await stop();
+  }
+});
+
+test("the guide Live events has a guest watch a pupil whom the teacher bans", async ({ cluster, context }) => {
+  const { address, stop } = await followTutorial("live-events", app, cluster.cli);
+  const visit = async (user: string) => {
+    const page = await context.newPage();
+    await page.goto(`${address}/?user=${user}`);
+    return page;
+  };
+  try {
+    const [guest, bob, mia] = [await visit(""), await visit("bob"), await visit("mia")];
+    await expect(guest.getByRole("status")).toHaveText("3 watching");
+    await expect(guest.getByLabel("Message")).toBeHidden();
+    for (const text of ["<i>First</i>", "Second"]) {
+      await bob.getByLabel("Message").fill(text);
+      await bob.getByLabel("Message").press("Enter");
+      await expect(bob.getByLabel("Message")).toHaveValue("");
+    }
+    await expect(bob.getByRole("note")).toContainText("Slow mode: wait until");
+    for (const page of [guest, mia]) await expect(page.locator("p")).toHaveText(["Bob: <i>First</i>"]);
+
+    await mia.getByRole("button", { name: "Ban" }).click();
+    await expect(bob.getByRole("status")).toHaveText("You are banned from this class.");
+    await mia.getByRole("button", { name: "Delete" }).click();
+    await expect(guest.locator("p")).toHaveCount(0);
+    await expect(guest.getByRole("status")).toHaveText("2 watching");
   } finally {
     await stop();
   }

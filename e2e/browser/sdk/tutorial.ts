@@ -1,4 +1,4 @@
-// Runs the code blocks of docs/how-to/add-chat.md as a reader does, but on free ports.
+// Runs the code blocks of a tutorial as a reader does, but on free ports.
 
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,8 +11,11 @@ import { freePort } from "../support/port.ts";
 
 const inCheckout = (path: string) => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 const run = promisify(execFile);
-/** The files from which the page quotes, by the language of the block. */
-const EXAMPLES = { python: "examples/backend/backend.py", tsx: "examples/react/order.tsx" };
+/** For each page of docs/how-to: the files from which it quotes, by the language of the block. */
+const EXAMPLES = {
+  "add-chat": { python: "examples/backend/backend.py", tsx: "examples/react/order.tsx" },
+  "live-events": { python: "examples/backend/live.py", tsx: "examples/react/live.tsx" },
+};
 
 async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>();
@@ -21,20 +24,20 @@ async function freePorts(count: number): Promise<number[]> {
 }
 
 /** Returns once the backend is serving. The SDK is installed in `app`, which replaces the block that installs it. */
-export async function followTutorial(app: string, cli: string) {
-  const page = await readFile(inCheckout("docs/how-to/add-chat.md"), "utf8");
+export async function followTutorial(name: keyof typeof EXAMPLES, app: string, cli: string) {
+  const page = await readFile(inCheckout(`docs/how-to/${name}.md`), "utf8");
   const blocks = (language: string) =>
     [...page.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, "gms"))].map(([, code]) => code);
   const [client, admin, backend, email] = await freePorts(4);
   const ports: Record<string, number> = { 5080: client, 5082: admin, 8000: backend, 8001: email };
   const withPorts = (text: string) => text.replace(/\b(5080|5082|8000|8001)\b/g, (port) => String(ports[port]));
 
-  const cwd = join(app, "tutorial");
+  const cwd = join(app, name);
   await mkdir(join(cwd, "examples/backend"), { recursive: true });
   await cp(inCheckout("examples/email"), join(cwd, "examples/email"), { recursive: true });
   await cp(inCheckout("examples/react"), join(cwd, "examples/react"), { recursive: true, verbatimSymlinks: true });
   await rm(join(cwd, "examples/react/node_modules/@timcluster"), { recursive: true, force: true });
-  for (const [language, file] of Object.entries(EXAMPLES)) {
+  for (const [language, file] of Object.entries(EXAMPLES[name])) {
     const source = await readFile(inCheckout(file), "utf8");
     for (const block of blocks(language)) expect(source).toContain(block);
     await writeFile(join(cwd, file), withPorts(source));
@@ -47,6 +50,7 @@ export async function followTutorial(app: string, cli: string) {
     .join("")
     .replace("spec:\n", `spec:\n${listeners}`)
     .replace("unread_after_seconds: 60", "unread_after_seconds: 1")
+    .replace('"slowModeSeconds": 10', '"slowModeSeconds": 300')
     .replace("cargo tim", '"$0"')
     .replaceAll("curl ", "curl --silent --show-error --fail-with-body ");
   const env = { ...process.env, TMPDIR: cwd };
@@ -74,7 +78,7 @@ export async function followTutorial(app: string, cli: string) {
     await stop();
     throw error;
   }
-  /** Sends an ordinary message of a member. */
+  /** Sends an ordinary message of a member of the shop. */
   const sendAs = async (user: string, message: object) => {
     const token = await readFile(join(cwd, ".tim/shop/keys/administrator.token"), "utf8");
     const response = await fetch(`http://127.0.0.1:${admin}/api/v1/accounts/name:${user}/messages`, {
