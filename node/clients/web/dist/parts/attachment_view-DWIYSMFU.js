@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-5ED73MRX.js";import"./chunk-WCUGTBAT.js";import"./chunk-VJ2X4OXX.js";import"./chunk-GLLJVSZA.js";export{a as PICTURE,b as PICTURE_PIXELS_MAX,d as attachmentView,c as fileLabel};

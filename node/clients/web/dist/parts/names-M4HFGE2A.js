@@ -1,1 +1,0 @@
-import{a}from"./chunk-Y5ABM2C4.js";import"./chunk-MQDP4Z2L.js";import"./chunk-GLLJVSZA.js";export{a as nameMatcher};

@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-DCXRRSUY.js";import"./chunk-23NDTPOO.js";import"./chunk-WCUGTBAT.js";import"./chunk-GLLJVSZA.js";export{b as acceptPrivately,a as invitePrivately,d as privateActions,c as privateIdentity};

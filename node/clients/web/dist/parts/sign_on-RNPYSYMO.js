@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f}from"./chunk-CAC2GWNZ.js";import"./chunk-VCOBI64M.js";import"./chunk-GLLJVSZA.js";export{c as continueAfterSignOn,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};

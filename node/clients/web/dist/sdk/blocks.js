@@ -1,0 +1,1 @@
+async function s(o,e){const[t,n]=o;if(t==="typing")return n.conversation.room&&await e(n.account)?void 0:o;if(t!=="message"&&t!=="edited"||!n.conversation.room)return o;const{mentions:i,addedMentions:r,...a}=n;return(i||r)&&await e(n.from)?[t,a]:o}export{s as withoutBlocked};

@@ -1,1 +1,0 @@
-import{toUtf8 as n}from"./platform.js";const t=256;function a(e,o){if(!e||n(e).length>t||!(o>=1))throw new RangeError(`a search needs a text of 1 to ${t} bytes, and a limit of at least 1`)}const i=e=>({sources:e.map(({conversation:o,timestamp:r=1/0})=>({conversation:o,newest:r,matches:[]}))});export{a as checkSearch,i as startSearch};
