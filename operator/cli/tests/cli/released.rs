@@ -148,18 +148,7 @@ fn serve_and_check(release: &Path, is_restored: bool) {
 #[ignore = "starts processes"]
 fn released_data_directory_starts_and_serves_its_content() {
     ensure_node_program();
-    let (outer, _) = outer_and_inner(fixture::releases_from(1).unwrap());
-    for release in outer {
-        serve_and_check(&release, false);
-    }
-}
-
-#[test]
-#[ignore = "starts processes"]
-fn full_data_directories_of_the_other_releases_serve_their_content() {
-    ensure_node_program();
-    let (_, inner) = outer_and_inner(fixture::releases_from(1).unwrap());
-    for release in inner {
+    for release in fixture::releases_from(1).unwrap() {
         serve_and_check(&release, false);
     }
 }
@@ -196,15 +185,6 @@ fn full_backups_of_the_other_releases_serve_their_content() {
 fn stored_move_resumes_and_rolls_back() {
     ensure_node_program();
     resume_and_roll_back(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../e2e/fixtures/level-2"));
-    let releases = fixture::releases_from(3).unwrap();
-    let newest = releases.iter().max_by_key(|release| fixture::level(release));
-    resume_and_roll_back(newest.unwrap());
-}
-
-#[test]
-#[ignore = "starts processes"]
-fn full_stored_move_of_every_release_resumes_and_rolls_back() {
-    ensure_node_program();
     for release in fixture::releases_from(3).unwrap() {
         resume_and_roll_back(&release);
     }

@@ -78,32 +78,21 @@ async fn assert_first_answers(world: &World, mut pending: Vec<(&User, &Client, A
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// A sample of the ways: for an account, for a device on either host, and at the provider.
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn restored_standby_admits_no_withdrawn_credential() {
-    let is_chosen = |way: Way, group: Group| {
-        let ways = [
-            Way::ForcedLogout,
-            Way::Deletion,
-            Way::Removal,
-            Way::RemovalAtStandby,
-            Way::Disabling,
-        ];
-        ways.contains(&way) && involves_standby(way, group)
-    };
-    withdraw_and_restore_standby(Origins::Sample, is_chosen).await;
+    withdraw_and_restore_standby(Origins::Sample).await;
 }
 
 #[tim_macros::scenario]
 #[ignore = "slow"]
 async fn full_restored_standby_admits_no_withdrawn_credential_of_any_origin() {
-    withdraw_and_restore_standby(Origins::All, involves_standby).await;
+    withdraw_and_restore_standby(Origins::All).await;
 }
 
 #[tim_macros::boxed]
-async fn withdraw_and_restore_standby(origins: Origins, is_chosen: fn(Way, Group) -> bool) {
-    let mut run = prepare(origins, is_chosen).await;
+async fn withdraw_and_restore_standby(origins: Origins) {
+    let mut run = prepare(origins, involves_standby).await;
     let backup = run.world.net().backup(STANDBY);
     run.withdraw().await;
 
