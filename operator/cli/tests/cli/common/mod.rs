@@ -11,7 +11,7 @@ pub(crate) mod probe;
 pub(crate) mod schema;
 pub(crate) mod wait;
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Output, Stdio};
