@@ -1,6 +1,6 @@
 //! Guests and accounts watch a declared room without being members.
 
-#![allow(clippy::unwrap_used, reason = "tests")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 use crate::support::administered::Administered;
 use crate::support::backend::{self, APP_PROFILE};
