@@ -22,8 +22,8 @@ function accept(socket, account) {
   return { ...on(socket), broadcast, event: (kind, fields) => socket.push([98], { event: { kind, ...ROOM, ...fields } }) };
 }
 
-/** Returns a messenger whose timeline shows the messages 1 and 2 of an attended room. */
-async function watching(context, { account = "me", details, ...options } = {}) {
+/** Returns a messenger whose timeline shows the `first` page of an attended room. */
+async function watching(context, { account = "me", first = page(2, 1), ...options } = {}) {
   const { login, ...connection } = fakeServer();
   const storage = memoryStorage();
   const messenger = await Messenger.open({ ...connection, storage, ...options });
@@ -34,8 +34,8 @@ async function watching(context, { account = "me", details, ...options } = {}) {
   if (account) await server.respond("conversations", { token: "t" });
   // A frame can precede the response.
   server.broadcast(wire(2));
-  await server.respond("attend", attended(details));
-  await server.respond("history", page(2, 1));
+  await server.respond("attend", attended());
+  await server.respond("history", first);
   /** Unlike `until`, it leaves no subscriber behind. */
   const shows = (holds) =>
     new Promise((resolve) => {
@@ -166,6 +166,55 @@ test("after a reconnect, it attends before it resends, and loads the newest page
   const isNewest = ({ op, mid }) => op === "history" && mid === undefined;
   next.socket.push([98], { id: (await next.frame(98, isNewest)).id, messages: [mine, ...page(5).messages] });
   assert.deepEqual(texts(await shows(({ isCurrent }) => isCurrent)), ["text 5", "mine"]);
+});
+
+test("the messages stay across a reconnect, until the newest page replaces them", async (context) => {
+  const { timeline, server, shows, reconnect } = await watching(context, { account: "", pageMessages: 2 });
+  await server.respond("authors", { authors: [{ account: "bob" }] });
+  server.broadcast(wire(3));
+  const { items } = await shows(({ items }) => items.length === 3);
+  const shown = new Set();
+  timeline.subscribe(() => shown.add(texts(timeline.getSnapshot()).join()));
+  const next = await reconnect(server);
+  await next.respond("attend", attended());
+  await next.frame(98, isOp("history"));
+  assert.equal(timeline.getSnapshot().isCurrent, false);
+  // Message 1 may have been revoked too.
+  await next.respond("history", { ...page(4, 2), more: true });
+  const state = await shows(({ isCurrent }) => isCurrent);
+  await tick();
+  assert.deepEqual([...shown], ["text 1,text 2,text 3", "text 2,text 4"]);
+  assert.deepEqual([state.items[0].key, state.hasOlder], [items[1].key, true]);
+  assert.equal(requests(next.sent, "history").length, 1);
+});
+
+test("a counted reaction is not listed too, and the shared page brings its new count", async (context) => {
+  context.mock.timers.enable({ apis: ["setTimeout"] });
+  const counted = (...moreReactions) => ({ messages: [{ message: wire(2), moreReactions }], more: true });
+  const count = (text, count) => ({ text, count });
+  const { timeline, server, shows } = await watching(context, { first: counted(count("+1", 40)), pageMessages: 1 });
+  const react = (node, id) => server.broadcast(wire(2, { odType: 21, id, fromTid: { node }, dataString: "-1" }));
+  const ranges = () => requests(server.sent, "history").map(({ mid, limit }) => [mid, limit]);
+  react("carol", 11);
+  react("dave", 12);
+  await tick();
+  assert.deepEqual(timeline.getSnapshot().items[0].reactions, []);
+  context.mock.timers.tick(5000);
+  await server.respond("history", counted(count("+1", 38), count("-1", 2)), 1);
+  await shows(({ items }) => items[0].moreReactions[0].count === 38);
+
+  await timeline.react(2, "-1");
+  react("me", (await server.frame(90)).id);
+  await server.respond("history", counted(count("+1", 37), count("-1", 3)), 2);
+  const { items } = await shows(({ items }) => items[0].moreReactions[0].count === 37);
+  assert.deepEqual(items[0].reactions, []);
+
+  for (let mid = 3; mid <= 102; mid++) server.broadcast(wire(mid));
+  react("erin", 200);
+  await tick();
+  context.mock.timers.tick(5000);
+  await tick();
+  assert.deepEqual(ranges(), [[undefined, 1], [undefined, 11], [3, 1]]);
 });
 
 test("an outage is retried, while a ban or a refusal ends the attendance until a refresh", async (context) => {

@@ -15,6 +15,7 @@ import { Store } from "./store.ts";
 import type { AttendedSnapshot, AttendedTimeline, TimelineSnapshot } from "./timeline.ts";
 import { type TimelineHost, TimelineView } from "./timeline_view.ts";
 import { Watch } from "./watch.ts";
+import { WatchedReactions } from "./watched_reactions.ts";
 
 /** Returns the parts of a view that write to no storage, and wait for the attendance as for a login. */
 function partsInMemory(context: Context, attendance: Attendance, changed: () => void): ChatHost & TimelineHost {
@@ -42,6 +43,9 @@ export class AttendedView extends TimelineView implements AttendedTimeline {
   #parts: TimelineHost;
   #chat: Chat;
   #authors: Authors;
+  #reactions: WatchedReactions;
+  /** Set from an admission until its newest page has arrived. */
+  #awaitsPage = false;
 
   constructor(context: Context, name: string) {
     const attendance = new Attendance(context, name, {
@@ -57,6 +61,7 @@ export class AttendedView extends TimelineView implements AttendedTimeline {
     this.#parts = parts;
     this.#chat = chat;
     this.#authors = new Authors(parts, chat, () => this.changed());
+    this.#reactions = new WatchedReactions(parts, chat);
   }
 
   override async send(...parameters: Parameters<TimelineView["send"]>): Promise<string> {
@@ -77,7 +82,7 @@ export class AttendedView extends TimelineView implements AttendedTimeline {
   override async markRead(): Promise<void> {}
 
   override sendTyping(): void {
-    if (this.attendance.room?.member) super.sendTyping();
+    if (!this.#isWatcher) super.sendTyping();
   }
 
   override refresh(): void {
@@ -90,8 +95,8 @@ export class AttendedView extends TimelineView implements AttendedTimeline {
       if (name === "message") state.add(value);
       else if (name === "edited") state.edit(value);
       else if (name === "revoked") state.erase(value.mid);
-      // As if it were the own: otherwise all viewers would fetch a popular message's counts again and again.
-      else if (name === "reaction") state.react(value, true);
+      else if (name === "reaction" && this.#isWatcher) this.#reactions.apply(value);
+      else if (name === "reaction") state.react(value, value.account === this.#context.client.account);
     });
   }
 
@@ -101,6 +106,8 @@ export class AttendedView extends TimelineView implements AttendedTimeline {
   }
 
   override changed(): void {
+    this.#replaceOldMessages();
+    if (this.#isWatcher) this.#reactions.follow();
     super.changed();
     const { attendance } = this;
     const isWanted = this.#chat.shown > 0 || this.#parts.outbox.entries.some(({ item }) => item.state === "sending");
@@ -136,15 +143,32 @@ export class AttendedView extends TimelineView implements AttendedTimeline {
     };
   }
 
-  /** Verifying the window would take many pages, while a node reads the newest one once for all its watchers. */
+  get #isWatcher(): boolean {
+    return !this.attendance.room?.member;
+  }
+
   #admitted({ room }: AttendedRoom): void {
     const chat = this.#chat;
     chat.conversation.room = room;
-    chat.state.reset();
-    this.#authors.outdate();
+    chat.state.stale();
+    this.#awaitsPage = true;
     void chat.follow(undefined, this.#context.client.rewindEpoch);
-    this.showNewest();
+    // Such a window has left the newest messages, or is leaving them.
+    if (chat.shown === Infinity) this.showNewest();
     this.verify();
+  }
+
+  /** Verifying them would take many pages, while a node reads the newest one once for all its watchers. */
+  #replaceOldMessages(): void {
+    const chat = this.#chat;
+    const [, unverified = 0] = chat.state.gaps.at(-1) ?? [];
+    if (!this.#awaitsPage || unverified === Infinity) return;
+    this.#awaitsPage = false;
+    // Only now has this node shown the page's authors.
+    this.#authors.outdate();
+    if (!chat.messages.some(({ mid }) => mid <= unverified)) return;
+    chat.state.unload(unverified);
+    this.showNewest();
   }
 
   #chatChanged(): void {

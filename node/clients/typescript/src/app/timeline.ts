@@ -109,7 +109,8 @@ export interface AttendedSnapshot extends TimelineSnapshot {
 
 /**
  * It has no receipts or typing indicators, and its unsent messages and draft stay in memory. A watcher can only read, send,
- * react and revoke. `conversation.room` is empty until the snapshot has `room`.
+ * react and revoke. Its `moreReactions` may include its own, and are kept current only for the newest 100 messages.
+ * `conversation.room` is empty until the snapshot has `room`.
  */
 export interface AttendedTimeline extends Timeline {
   readonly getSnapshot: () => AttendedSnapshot;
