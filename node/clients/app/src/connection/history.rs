@@ -19,6 +19,12 @@ const SMALL_ROOM_MEMBERS_MAX: u32 = 100;
 const RECOUNT_DELAY: Duration = Duration::from_secs(2);
 /// The most such requests per period.
 const RECOUNTS_MAX: usize = 5;
+/// In a watched room, the reactions of this period share one request for the newest page.
+const WATCHED_RECOUNT_DELAY: Duration = Duration::from_secs(5);
+/// A node reads so many of the newest messages once for all its watchers.
+const SHARED_MESSAGES: usize = 100;
+/// For the messages that are stored while that request is on its way.
+const SPARE_MESSAGES: usize = 10;
 /// The rejections that mean that this account can read nothing in a conversation.
 const NO_ACCESS: [ErrorCode; 4] = [
     ErrorCode::PermissionDenied,
@@ -90,6 +96,9 @@ impl Link {
     /// Fetches the newest of the messages whose counts of reactions are outdated.
     #[tim_macros::boxed]
     pub(super) async fn recount(&self, id: &ConversationId) -> Result<()> {
+        if self.shared.is_watched(id).await? {
+            return self.recount_watched(id).await;
+        }
         tokio::time::sleep(RECOUNT_DELAY).await;
         let name = id.clone();
         let newest = move |state: &mut State| {
@@ -104,6 +113,35 @@ impl Link {
             self.shared.apply(id, Input::Page(page)).await?;
         }
         Ok(())
+    }
+
+    /// Takes the counts from the newest page, because any other costs a database read per viewer. An older
+    /// message keeps its counts until it is loaded again.
+    #[tim_macros::boxed]
+    async fn recount_watched(&self, id: &ConversationId) -> Result<()> {
+        tokio::time::sleep(WATCHED_RECOUNT_DELAY).await;
+        let _requesting = self.lock_request(id).await?;
+        let name = id.clone();
+        let start = move |state: &mut State| {
+            // The server's refusal would count as an empty page, and remove the messages.
+            if state.is_unreadable(&name) {
+                return Ok(None);
+            }
+            let outdated = std::mem::take(&mut state.edit(&name)?.timeline.outdated_counts);
+            let newest = state.messages(&name).range(1..=END, SHARED_MESSAGES)?;
+            let is_outdated = |item: &Item| item.mid.is_some_and(|mid| outdated.contains(&mid));
+            let Some(first) = newest.iter().position(is_outdated) else {
+                return Ok(None);
+            };
+            state.apply(&name, Input::Request)?;
+            let limit = (newest.len() - first + SPARE_MESSAGES).min(SHARED_MESSAGES);
+            Ok(u32::try_from(limit).ok())
+        };
+        let Some(limit) = self.shared.write(start).await? else {
+            return Ok(());
+        };
+        let page = self.page(id, None, limit).await?;
+        self.shared.apply(id, Input::Page(page)).await
     }
 
     /// Stores the messages after `mid`. Returns their `mid` values, and whether more follow.
