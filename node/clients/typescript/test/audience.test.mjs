@@ -281,3 +281,22 @@ test("a watcher with encryption sends without asking for the room's keys", async
   assert.equal((await server.frame(90)).dataString, "mine");
   assert.deepEqual(requests(server.sent, "conversationKeys"), []);
 });
+
+test("an end that overtakes the response to attend ends the attendance", async (context) => {
+  const { messenger, timeline, server, shows } = await watching(context, { account: "" });
+  const other = messenger.attend("other");
+  other.subscribe(() => {});
+  server.event("lagged");
+  await server.frame(98, isOp("attend"), 2);
+  server.event("attendanceEnded", { reason: "banned" });
+  server.event("attendanceEnded", { room: "o", reason: "withdrawn" });
+  await shows(({ ended }) => ended);
+  await tick();
+  await server.respond("attend", attended({ room: "o", name: "other" }), 1);
+  await server.respond("attend", attended(), 2);
+  await until(other, ({ room }) => room);
+  await tick();
+  const ends = [timeline, other].map((each) => each.getSnapshot()).map(({ ended, error }) => [ended, error]);
+  assert.deepEqual(ends, [["banned", undefined], ["withdrawn", undefined]]);
+  assert.equal(requests(server.sent, "history").length, 1);
+});

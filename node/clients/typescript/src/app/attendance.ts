@@ -31,6 +31,8 @@ export class Attendance {
   /** Whether a request has to be sent. */
   #isDue = false;
   #isRunning = false;
+  /** The reasons of the ends that have overtaken the response to `attend`, by room. Only it tells the room's ID. */
+  #earlyEnds?: Map<string, string>;
   #failures = 0;
   #retry?: ReturnType<typeof setTimeout>;
 
@@ -80,7 +82,13 @@ export class Attendance {
     this.#listener.changed();
   }
 
-  end(reason: string): void {
+  /** Takes the `attendanceEnded` of any room. */
+  roomEnded(room: string, reason: string): void {
+    this.#earlyEnds?.set(room, reason);
+    if (this.#isWanted && this.room?.room === room) this.#end(reason);
+  }
+
+  #end(reason: string): void {
     this.#login = 0;
     if (reason === "unavailable") this.#retryLater();
     else this.ended = reason;
@@ -101,11 +109,18 @@ export class Attendance {
   }
 
   async #attend(): Promise<void> {
+    const earlyEnds = new Map<string, string>();
+    this.#earlyEnds = earlyEnds;
     try {
       this.room = await this.#context.client.attend({ name: this.#name });
     } catch (error) {
       return this.#failed(error as TimError);
+    } finally {
+      this.#earlyEnds = undefined;
     }
+    const reason = earlyEnds.get(this.room.room);
+    // If another request is due, its response decides.
+    if (reason) return this.#end(this.#isDue ? "unavailable" : reason);
     const wasAttending = this.login > 0;
     this.#failures = 0;
     this.ended = this.error = undefined;
@@ -123,7 +138,7 @@ export class Attendance {
     if (this.#context.client.state === "closed") return;
     const code = error.timCode ?? "other";
     this.error = error;
-    this.end(isTransient(error) ? "unavailable" : (REASONS[code] ?? code));
+    this.#end(isTransient(error) ? "unavailable" : (REASONS[code] ?? code));
   }
 
   #retryLater(): void {

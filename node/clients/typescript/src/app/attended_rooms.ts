@@ -22,7 +22,9 @@ export class AttendedRooms {
     }
     client.on("viewers", ({ room, viewers }) => this.#find({ room })?.attendance.setViewers(viewers));
     client.on("lagged", ({ room }) => this.#find({ room })?.attendance.restart());
-    client.on("attendanceEnded", ({ room, reason }) => this.#find({ room })?.attendance.end(reason));
+    client.on("attendanceEnded", ({ room, reason }) => {
+      for (const { attendance } of this.#views.values()) attendance.roomEnded(room, reason);
+    });
     client.on("changed", ({ conversation }) => conversation && this.#find(conversation)?.attendance.renew());
     client.on("pins", ({ conversation }) => this.#find(conversation)?.pinsChanged());
     client.on("gap", ({ conversation }) => this.#find(conversation)?.attendance.restart());
