@@ -47,6 +47,11 @@ function Lesson({ messenger }: { messenger: Messenger }) {
     <main>
       <h1>{room?.topic}</h1>
       <div role="status">{ended ? (ENDINGS[ended] ?? `You cannot watch (${ended}).`) : `${viewers} watching`}</div>
+      {ended && (
+        <button type="button" onClick={() => timeline.refresh()}>
+          Join again
+        </button>
+      )}
       {messages.map((item) => (
         <div key={item.key}>
           <p>
