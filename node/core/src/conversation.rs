@@ -58,7 +58,7 @@ pub use batch::{BatchResult, ConversationBatch, ConversationOutcome, FenceRefusa
 pub use entry::{Entry, EntryKind, KnownEntry};
 pub use erasure::SentMessages;
 pub use judge::{
-    Decider, Decision, Found, Proposal, decide, decide_with, may_send, may_send_between,
+    Decider, Decision, Found, Proposal, RecentWrites, decide, decide_with, may_send, may_send_between,
     may_send_preauthorised,
 };
 pub use keys::{

@@ -158,14 +158,27 @@ impl Error {
         Self::refused(ErrorCode::PermissionDenied, &protocol::NOT_FOR_GUESTS, detail)
     }
 
+    pub(crate) fn banned_from_audience() -> Self {
+        let detail = "the account is banned from this room: ask the backend to lift the ban";
+        Self::refused(
+            ErrorCode::PermissionDenied,
+            &protocol::BANNED_FROM_AUDIENCE,
+            detail,
+        )
+    }
+
     pub fn overloaded(detail: &str) -> Self {
         Self::Unavailable(&node::OVERLOADED, detail.to_owned())
     }
 
     /// A home's refusal of an operation.
     pub fn rejected(operation: Operation, refusal: Refusal) -> Self {
+        use RoomOperation::{Application, Message, React};
         match (operation, refusal) {
             (Operation::Room(operation), Refusal::NoSuchRoom) => Self::NoSuchRoom(Some(operation)),
+            (Operation::Room(Message | Application | React(_)), Refusal::BannedFromPrivate) => {
+                Self::banned_from_audience()
+            }
             (_, Refusal::DiskFull) => Self::Database(&storage::DISK_FULL),
             (_, Refusal::SlowMode { .. }) => Self::refused(
                 ErrorCode::PermissionDenied,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Entry, KnownEntry, MemberCursor, Refusal, RoomMove, Submission};
+use super::{Entry, KnownEntry, MemberCursor, RecentWrites, Refusal, RoomMove, Submission};
 use crate::id::{AccountId, ConversationId, DatabaseName, Epoch, Seq, Version};
 
 /// Submissions to one conversation that are decided together, in order.
@@ -20,8 +20,8 @@ pub struct ConversationBatch {
     pub room_members_max: u32,
     /// The same limit for an encrypted room.
     pub encrypted_members_max: u32,
-    /// For slow mode: the timestamps of the senders' last messages in a room, as far as the home knows them.
-    pub last_sent_ns: BTreeMap<AccountId, i64>,
+    /// For slow mode: when the senders have last written in a room, as far as the home knows.
+    pub last_sent_ns: BTreeMap<AccountId, RecentWrites>,
     /// The submissions, in the order in which they are numbered.
     pub submissions: Vec<Arc<Submission>>,
 }

@@ -20,6 +20,7 @@ use crate::conversation::{
 };
 use crate::id::{AccountId, ContentHash, Mid, Seq};
 pub use signed::Proposal;
+pub use slow_mode::RecentWrites;
 use target::Target;
 
 /// The writes that a transaction must make for one conversation.
@@ -235,7 +236,7 @@ pub struct Decider<'a> {
     changed_members: BTreeMap<AccountId, RoomMember>,
     members_max: u32,
     encrypted_members_max: u32,
-    last_sent_ns: &'a BTreeMap<AccountId, i64>,
+    last_sent_ns: &'a BTreeMap<AccountId, RecentWrites>,
     now_ns: i64,
     replication: Option<Replication<'a>>,
     /// The events that this batch has stored.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use crate::conversation::Submission;
 use crate::home::RequestId;
-use crate::home::last_sent::LastSent;
 use crate::home::members::Members;
 use crate::id::{NodeName, SessionId, Tenure, Version};
 use crate::pacer::IDLE_MIN_MS;
@@ -62,7 +61,6 @@ pub(super) struct Hosted {
     pub(super) lanes: BTreeMap<SessionId, LaneProgress>,
     /// The members, if it is a room.
     pub(super) members: Option<Members>,
-    pub(super) last_sent: LastSent,
     /// Consecutive failed transactions.
     pub(super) failures: u32,
     /// The earliest retry after a fence's refusal.
@@ -87,7 +85,6 @@ impl Hosted {
             running: None,
             lanes: BTreeMap::new(),
             members: None,
-            last_sent: LastSent::default(),
             failures: 0,
             not_before: Moment(0),
             last_used: now,

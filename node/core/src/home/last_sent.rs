@@ -1,36 +1,65 @@
-//! When each account has last written in a room, for slow mode. It is never stored, so a new tenure lets
-//! every member write once.
+//! When each account has last written in a room, for slow mode. It outlasts a tenure, which every erasure
+//! ends. It is never stored, so a room's next home starts anew.
 
 use std::collections::BTreeMap;
 
-use crate::conversation::{EntryKind, Verdict};
-use crate::id::AccountId;
+use crate::conversation::{MAX_SLOW_MODE_SECONDS, RecentWrites, Verdict};
+use crate::id::{AccountId, ConversationId};
+use crate::time::Moment;
 
-/// The most senders that are remembered per room. Beyond it, an arbitrary one is forgotten.
+/// The most pairs of room and sender in each of the two generations.
 const SENDERS_MAX: usize = 100_000;
+const PAUSE_MAX_MS: u64 = MAX_SLOW_MODE_SECONDS as u64 * 1_000;
 
+type Generation = BTreeMap<(ConversationId, AccountId), RecentWrites>;
+
+/// Forgets a whole generation at a time, so that it needs no scan.
 #[derive(Debug, Default)]
-pub(super) struct LastSent(BTreeMap<AccountId, i64>);
+pub(super) struct LastSent {
+    newer: Generation,
+    older: Generation,
+    /// When `newer` began, and `older` got its last write.
+    since: Moment,
+}
 
 impl LastSent {
-    /// Notes the room messages of a committed batch.
-    pub(super) fn note(&mut self, verdicts: &[Verdict]) {
+    /// Notes the entries of a committed batch that slow mode counts.
+    pub(super) fn note(&mut self, now: Moment, room: ConversationId, verdicts: &[Verdict]) {
         for verdict in verdicts {
             if let Verdict::Store { entry, .. } = verdict
-                && matches!(entry.kind, EntryKind::RoomMessage | EntryKind::RoomApplication)
-                && !entry.key.is_by_administrator()
+                && RecentWrites::counts(entry.kind, entry.key)
             {
-                self.0.insert(entry.sender.clone(), entry.timestamp_ns);
-                if self.0.len() > SENDERS_MAX {
-                    self.0.pop_first();
-                }
+                self.forget_old(now);
+                let key = (room, entry.sender.clone());
+                let mut writes = self.get(&key).unwrap_or_default();
+                writes.add(entry.kind, entry.timestamp_ns);
+                self.newer.insert(key, writes);
             }
         }
     }
 
-    /// Returns the timestamps that are known for these senders, in Unix nanoseconds.
-    pub(super) fn of<'a>(&self, senders: impl Iterator<Item = &'a AccountId>) -> BTreeMap<AccountId, i64> {
-        let known = senders.filter_map(|sender| self.0.get_key_value(sender));
-        known.map(|(sender, at_ns)| (sender.clone(), *at_ns)).collect()
+    /// Begins a new generation once no pause can depend on the older one, or the newer one is full.
+    pub(super) fn forget_old(&mut self, now: Moment) {
+        if now.since_ms(self.since) >= PAUSE_MAX_MS || self.newer.len() >= SENDERS_MAX {
+            self.older = std::mem::take(&mut self.newer);
+            self.since = now;
+        }
+    }
+
+    /// Returns what is known about these senders.
+    pub(super) fn of<'a>(
+        &self,
+        room: ConversationId,
+        senders: impl Iterator<Item = &'a AccountId>,
+    ) -> BTreeMap<AccountId, RecentWrites> {
+        let known = senders.filter_map(|sender| {
+            let key = (room, sender.clone());
+            self.get(&key).map(|writes| (key.1, writes))
+        });
+        known.collect()
+    }
+
+    fn get(&self, key: &(ConversationId, AccountId)) -> Option<RecentWrites> {
+        self.newer.get(key).or_else(|| self.older.get(key)).copied()
     }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::home::batch::{Database, Running};
 use crate::home::hosted::{Hosted, Queued, Stage, Waiting};
+use crate::home::last_sent::LastSent;
 use crate::home::{Config, Effect, Event, RequestId};
 use crate::homes::Homes;
 use crate::id::{ConversationId, DatabaseName, NodeName, Tenure};
@@ -37,6 +38,7 @@ pub struct Home {
     batches: BTreeMap<RequestId, Running>,
     loads: BTreeMap<RequestId, Running>,
     claims: claim::Claims,
+    last_sent: LastSent,
     /// Submissions in all queues.
     queued: usize,
     /// An upper bound on the total number of cached room members.
@@ -71,6 +73,7 @@ impl Home {
             batches: BTreeMap::new(),
             loads: BTreeMap::new(),
             claims: claim::Claims::default(),
+            last_sent: LastSent::default(),
             queued: 0,
             members_at_most: 0,
             crowded_until: Moment(0),
@@ -272,6 +275,7 @@ impl Home {
             return;
         }
         self.scan_at = self.forget_idle(now);
+        self.last_sent.forget_old(now);
         self.relist_all();
     }
 

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tim_catalogue::protocol::REFUSED_BY_A_RULE;
 use tim_config::Reach;
-use tim_core::conversation::{Operation, Refusal, RoomOperation, Standing};
+use tim_core::conversation::{Audience, Operation, Refusal, RoomOperation, Standing};
 use tim_core::id::{AccountId, RoomId};
 use tim_node_runtime::clock;
 use tim_node_runtime::expiring::ExpiringCache;
@@ -128,13 +128,36 @@ impl AccessControl {
         named: Vec<(Chat, Error)>,
     ) -> Result<(), Error> {
         for (chat, missing) in named {
-            let is_known = match chat {
-                Chat::Peer(peer) => !self.known_accounts(viewer, vec![peer]).await?.is_empty(),
-                Chat::Room(room) => self.knows_room(viewer, room).await?,
+            let is_known = match &chat {
+                Chat::Peer(peer) => !self.known_accounts(viewer, vec![peer.clone()]).await?.is_empty(),
+                Chat::Room(room) => self.knows_room(viewer, room.clone()).await?,
             };
             if !is_known {
+                if let Chat::Room(room) = &chat
+                    && matches!(missing, Error::NoSuchRoom(_))
+                {
+                    self.refuse_watcher(viewer, room).await?;
+                }
                 return Err(missing);
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if a room that the viewer does not know has an audience. Every account of its tenant can attend
+    /// such a room, so its existence is no secret.
+    #[crate::boxed]
+    pub(super) async fn refuse_watcher(&self, viewer: &AccountId, room: &RoomId) -> Result<(), Error> {
+        let found = self.runtime.databases.room(room).await?;
+        let has_audience = found.is_some_and(|found| found.audience() != Audience::None);
+        if has_audience && self.exists_for(viewer, &Chat::Room(room.clone())).await? {
+            let detail = "the account is not a member of the room, and can only attend it: send attend before \
+                writing, and for anything else ask the application's backend to make it a member or moderator";
+            return Err(Error::refused(
+                ErrorCode::PermissionDenied,
+                &REFUSED_BY_A_RULE,
+                detail,
+            ));
         }
         Ok(())
     }

@@ -122,6 +122,7 @@ impl AccessControl {
         if !self.exists_for(viewer, &Chat::Room(room.clone())).await?
             || (self.limits_reach() && !self.knows_room(viewer, room.clone()).await?)
         {
+            self.refuse_watcher(viewer, room).await?;
             return Err(Error::NoSuchRoom(None));
         }
         self.room_of_member(room, viewer).await

@@ -15,7 +15,7 @@ use crate::principal::Principal;
 use crate::service::Service;
 use crate::{names, tim};
 use std::sync::Arc;
-use tim_catalogue::protocol::{BANNED_FROM_AUDIENCE, NO_AUDIENCE, TOO_MANY_ATTENDED};
+use tim_catalogue::protocol::{NO_AUDIENCE, TOO_MANY_ATTENDED};
 use tim_core::conversation::Audience;
 use tim_core::id::{AccountId, Mid, RoomId, SessionId};
 use tim_core::inbox::HistoryRange;
@@ -72,10 +72,7 @@ fn refusal(ending: Ending) -> Error {
             let detail = "no room with this ID or name has an audience: have the backend declare one";
             Error::refused(denied, &NO_AUDIENCE, detail)
         }
-        Ending::Banned => {
-            let detail = "the account is banned from this room: ask the backend to lift the ban";
-            Error::refused(denied, &BANNED_FROM_AUDIENCE, detail)
-        }
+        Ending::Banned => Error::banned_from_audience(),
         Ending::SessionLimit => {
             let detail = "the session attends limits.subscriptions_per_session_max rooms: stop attending one";
             Error::refused(denied, &TOO_MANY_ATTENDED, detail)

@@ -8,7 +8,7 @@ use crate::principal::Principal;
 use crate::send::mention_rule::mentions_everyone;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use tim_core::conversation::{Refusal, Standing};
+use tim_core::conversation::{Rank, Refusal, Standing};
 use tim_core::id::{AccountId, SessionId, Version};
 use tim_core::presence::SessionEntry;
 use tim_core::time::Moment;
@@ -81,11 +81,15 @@ pub(super) async fn find(
             accounts.extend([me.clone(), peer.clone()]);
         }
         Chat::Room(room) => {
-            let members = Box::pin(streams.access.writable_room(room, me)).await?.members;
+            let found = Box::pin(streams.access.writable_room(room, me)).await?;
             if mentions_everyone(extend.as_ref()) {
                 streams.send_path.check_mention_rule(room, me).await?;
             }
-            if has_pieces && members <= config.room_members_max {
+            // Slow mode judges only the stored message, so pieces would bypass it.
+            let is_slowed = found.declared_state().slow_mode_seconds > 0
+                && !from.is_administered
+                && found.rank(me) == Rank::Plain;
+            if has_pieces && !is_slowed && found.members <= config.room_members_max {
                 accounts = runtime.databases.room_accounts(room, &[Standing::MEMBER]).await?;
             }
         }

@@ -677,8 +677,8 @@ causes! {
         name: "slow_mode",
         reason: "SlowMode",
         what: "The room is in slow mode.",
-        why: "The account's last message there is more recent than the room's slowModeSeconds allow.",
-        meaning: "Nothing was stored. The account can still edit, react and revoke.",
+        why: "Within the room's slowModeSeconds, the account has already sent a message, or five edits and reactions.",
+        meaning: "Nothing was stored. The account can still revoke, and remove its reactions.",
         remedy: "send it again after the time in the error",
         severity: Stays,
     }

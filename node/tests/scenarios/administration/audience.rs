@@ -180,7 +180,19 @@ async fn class_is_watched_written_and_moderated_across_nodes() {
     let both = vec![teacher_id, pupil_id.clone()];
     assert_eq!(class.authors(&mut guest, both).await, ["pupil"]);
     let members = business_request(business::ROOM_USERS, room, None);
-    assert!(!pupil.ack_of(Command::Business, &members).await.ok);
+    let refused = info(pupil.ack_of(Command::Business, &members).await.error);
+    assert!(refused.contains("can only attend"), "{refused}");
+    for name in [op::PIN_MESSAGE, op::MUTE_MEMBER] {
+        let request = TimRequest {
+            mid: (name == op::PIN_MESSAGE).then_some(question),
+            pinned: (name == op::PIN_MESSAGE).then_some(true),
+            account: (name == op::MUTE_MEMBER).then(|| pupil_id.clone()),
+            seconds: (name == op::MUTE_MEMBER).then_some(600),
+            ..in_room(name, room)
+        };
+        let refused = info(pupil.try_call(request).await.error);
+        assert!(refused.contains("can only attend"), "{name}: {refused}");
+    }
     let list = pupil.call(request(op::CONVERSATIONS)).await;
     assert!(list.conversations.unwrap_or_default().is_empty());
     let again = to_room(room, NORMAL, "again");
@@ -223,6 +235,7 @@ async fn class_is_watched_written_and_moderated_across_nodes() {
     let ended = pupil.event(event::ATTENDANCE_ENDED).await;
     assert_eq!(ended.reason.as_deref(), Some("banned"));
     assert_code(pupil.try_call(attend("class")).await.error, "TIM-P247");
+    assert_code(pupil.ack_of(Command::Message, &again).await.error, "TIM-P247");
     assert!(pupil.try_call(in_room(op::HISTORY, room)).await.error.is_some());
 
     class.declare(json!({"topic": "Fractions"})).await;
@@ -339,6 +352,50 @@ async fn deletion_of_a_writer_erases_its_messages_and_that_of_the_room_ends_watc
         .await;
     guest.event(event::ATTENDANCE_ENDED).await;
     assert_code(guest.try_call(attend("class")).await.error, "TIM-P246");
+}
+
+#[tim_macros::scenario]
+async fn slow_mode_bounds_reactions_and_outlasts_an_erasure() {
+    let class = Class::start(1, "[accounts.deletion]\nsettle_seconds = 1\n").await;
+    let room = class.room.as_str();
+    class.declare(json!({"slowModeSeconds": 300})).await;
+    class
+        .it
+        .must("PUT", "/accounts/name:kim", json!({"nickname": "kim"}))
+        .await;
+    let (mut kim, _) = class.account(0, "kim").await;
+    kim.says_in(room, "bye").await;
+    let mut guest = class.guest(0, Encoding::Thrift).await;
+    assert_eq!(class.page(&mut guest).await, ["bye"]);
+    let (mut pupil, _) = class.account(0, "pupil").await;
+    pupil
+        .send_struct(Command::Message, &to_room(room, NORMAL, "question"))
+        .await;
+    let question = loop {
+        let message = pupil.message().await;
+        if message.data_string.as_deref() == Some("question") {
+            break message.mid.unwrap();
+        }
+    };
+    let react = |text: &str| class.about(REACTION, question, text);
+    for text in ["1", "2", "3", "4", "5"] {
+        pupil.send_struct(Command::Message, &react(text)).await;
+        assert_eq!(pupil.message().await.od_type, REACTION);
+    }
+    assert_code(
+        pupil.ack_of(Command::Message, &react("6")).await.error,
+        "TIM-P235",
+    );
+    pupil.send_struct(Command::Message, &react("")).await;
+    assert_eq!(pupil.message().await.od_type, REACTION);
+
+    class.it.must("DELETE", "/accounts/name:kim", NULL).await;
+    while class.page(&mut guest).await != ["question"] {
+        guest.event(event::LAGGED).await;
+    }
+    for message in [to_room(room, NORMAL, "again"), react("7")] {
+        assert_code(pupil.ack_of(Command::Message, &message).await.error, "TIM-P235");
+    }
 }
 
 #[tim_macros::scenario]

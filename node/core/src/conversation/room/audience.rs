@@ -37,10 +37,9 @@ impl Room {
     /// [`Self::may_speak`] for a watcher.
     ///
     /// # Errors
-    /// [`Refusal::NotAMember`] if the audience only reads or the account is banned, and otherwise what a
-    /// plain member would get.
+    /// [`Refusal::NotAMember`] if the audience only reads, and otherwise what a plain member would get.
     pub fn may_speak_as_watcher(&self, row: &RoomMember, now_ms: i64) -> Result<(), Refusal> {
-        if self.audience() != Audience::Writers || row.standing.is_banned() {
+        if self.audience() != Audience::Writers {
             return Err(Refusal::NotAMember);
         }
         self.check_restrictions(row, now_ms)

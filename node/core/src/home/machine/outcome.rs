@@ -162,7 +162,7 @@ impl Home {
                 if let Stage::Active { version, .. } = &mut hosted.stage {
                     *version = after;
                 }
-                hosted.last_sent.note(&verdicts);
+                self.last_sent.note(now, conversation, &verdicts);
                 let decided = take_in_flight(hosted).into_iter().zip(verdicts).collect();
                 let before = hosted.members.as_ref().map_or(0, Members::len);
                 tell(

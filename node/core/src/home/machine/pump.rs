@@ -221,7 +221,7 @@ impl Home {
             epoch,
             room_members_max: self.config.room_members_max,
             encrypted_members_max: self.config.encrypted_members_max,
-            last_sent_ns: hosted.last_sent.of(senders),
+            last_sent_ns: self.last_sent.of(conversation, senders),
             submissions: hosted
                 .in_flight
                 .iter()

@@ -28,6 +28,10 @@ impl Operation<'_> {
     /// Also allows a watcher. Its node vouches that it attends the room, and has put the room into its
     /// conversation list, where the account's erasure finds it.
     pub(super) fn speak_or_watch(&self, kind: EntryKind, is_vouched: bool) -> Result<Step, Refusal> {
+        // A ban ends the attendance, so nobody vouches for a banned watcher.
+        if self.room.audience() != Audience::None && self.row(self.sender).standing.is_banned() {
+            return Err(Refusal::BannedFromPrivate);
+        }
         if !is_vouched || self.is_member(self.sender) {
             return self.speak(kind);
         }

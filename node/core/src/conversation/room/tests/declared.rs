@@ -139,9 +139,14 @@ fn watcher_sends_and_reacts_without_a_row_until_it_is_muted_or_banned() {
     assert_eq!(world.ask("w", "w", RoomOperation::Message), Err(Refusal::Muted));
     world.done("w", "w", RoomOperation::Revoke(of_muted));
     world.done("m", "x", RoomOperation::Ban);
-    for operation in [RoomOperation::Message, RoomOperation::Revoke(of_banned)] {
-        assert_eq!(world.ask("x", "x", operation), Err(Refusal::NotAMember));
-    }
+    assert_eq!(
+        world.ask("x", "x", RoomOperation::Message),
+        Err(Refusal::BannedFromPrivate)
+    );
+    assert_eq!(
+        world.ask("x", "x", RoomOperation::Revoke(of_banned)),
+        Err(Refusal::NotAMember)
+    );
     world.vouched = false;
     assert_eq!(
         world.ask("y", "y", RoomOperation::Message),
