@@ -134,6 +134,7 @@ fn message_alert_counts_every_server_error() {
         "access_being_withdrawn",
         "address_moving",
         "address_unavailable",
+        "file_host_down",
         "guest_unconfirmed",
         "node_draining",
         "remote_storage_full",
