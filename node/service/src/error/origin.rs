@@ -98,7 +98,8 @@ mod tests {
                 "address_unavailable",
                 "usage_being_counted",
                 "guest_unconfirmed",
-                "access_being_withdrawn"
+                "access_being_withdrawn",
+                "file_host_down"
             ]
         );
         assert!(Error::Rule(Refusal::DiskFull).is_server_error());
