@@ -36,8 +36,7 @@ function partsInMemory(context: Context, attendance: Attendance, changed: () => 
   };
 }
 
-export class AttendedView extends TimelineView implements AttendedTimeline {
-  declare readonly getSnapshot: () => AttendedSnapshot;
+export class AttendedView extends TimelineView<AttendedSnapshot> implements AttendedTimeline {
   readonly attendance: Attendance;
   #context: Context;
   #parts: TimelineHost;

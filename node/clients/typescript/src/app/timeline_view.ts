@@ -43,14 +43,15 @@ function checkMid(mid: number, min = 1): void {
   if (!(Number.isSafeInteger(mid) && mid >= min)) throw new RangeError(`mid must be that of a sent item; got ${mid}`);
 }
 
-export class TimelineView implements Timeline {
+/** `Shown` is what `compute` returns, which a subclass may extend. */
+export class TimelineView<Shown extends TimelineSnapshot = TimelineSnapshot> implements Timeline {
   #host: TimelineHost;
   #chat: Chat;
   #snapshot = new Computed<TimelineSnapshot>(
     (previous) => this.compute(previous),
     () => this.subscribersChanged(),
   );
-  readonly getSnapshot = this.#snapshot.getSnapshot;
+  readonly getSnapshot = this.#snapshot.getSnapshot as () => Shown;
   readonly subscribe = this.#snapshot.subscribe;
   #window: Window;
   #references: References;
