@@ -83,7 +83,10 @@ export class Client extends Management {
       if (state === "online") this.#resubscribe();
     });
     this.on("changed", ({ conversation }) => {
-      if (!conversation?.room) this.#blockedLoaded = undefined;
+      if (conversation?.room) return;
+      this.#blockedLoaded = undefined;
+      // A block may remove mentions from the list, and its end may bring them back.
+      if (this.#hasMentions() || this.#blocked.length > 0) void this.#loadBlocked();
     });
   }
 
@@ -315,14 +318,27 @@ export class Client extends Management {
 
   /** Like `blocked`, but it makes a request only after a change. During an outage, the last response counts. */
   async hasBlocked(account: string): Promise<boolean> {
-    if (this.state === "online") {
-      this.#blockedLoaded ??= this.blocked().then(
-        (all) => (this.#blocked = all),
-        () => {},
-      );
-      await this.#blockedLoaded;
-    }
+    await this.#loadBlocked();
     return this.#blocked.includes(account);
+  }
+
+  #loadBlocked(): Promise<unknown> | undefined {
+    if (this.state !== "online") return;
+    this.#blockedLoaded ??= this.blocked().then(
+      (all) => {
+        // A block changes no room, so an ordinary sync would not correct their mentions.
+        const kept = new Set(all);
+        const hasEnded = this.#blocked.some((account) => !kept.has(account));
+        if (hasEnded || (all.length > this.#blocked.length && this.#hasMentions())) this.refetchList();
+        this.#blocked = all;
+      },
+      () => {},
+    );
+    return this.#blockedLoaded;
+  }
+
+  #hasMentions(): boolean {
+    return this.conversations.some(({ mentions }) => mentions > 0);
   }
 
   /** Unknown accounts are omitted. */

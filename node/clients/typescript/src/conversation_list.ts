@@ -82,7 +82,7 @@ export class ConversationList {
     } catch {
       this.clear();
     }
-    if (!this.#token) this.#unconfirmed = new Set(this.#byKey.keys());
+    if (!this.#token) this.dropToken();
   }
 
   get token(): string | undefined {
@@ -138,10 +138,15 @@ export class ConversationList {
   rewound(): void {
     const positions = { preview: undefined, unread: 0, mentions: 0, clearedMid: 0, readMid: 0, peerReadMid: 0 };
     const reset = (wire: WireConversation) => ({ ...wire, ...positions, unseenMentions: undefined });
-    this.#token = undefined;
     this.#changes.clear();
     this.#duringSync.clear();
     this.apply({ conversations: [...this.#byKey.values()].map(({ wire }) => reset(wire)) });
+    this.dropToken();
+  }
+
+  /** Makes the next sync return all entries. Its end removes those that it has not returned. */
+  dropToken(): void {
+    this.#token = undefined;
     this.#unconfirmed = new Set(this.#byKey.keys());
   }
 

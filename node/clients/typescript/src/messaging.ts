@@ -148,6 +148,10 @@ export class Messaging extends Session {
     return this.#synchronizer.list;
   }
 
+  protected refetchList(): void {
+    this.#synchronizer.refetch();
+  }
+
   /** Fetches the changes to `conversations` now. */
   syncConversations(): Promise<void> {
     return this.#synchronizer.sync();

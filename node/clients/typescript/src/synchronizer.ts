@@ -31,6 +31,7 @@ export class Synchronizer {
   /** False while offline, and if the application syncs by itself. */
   #isAutomatic = false;
   #isRunning = false;
+  #wantsAll = false;
   #published: readonly ConversationSummary[];
   #timer?: ReturnType<typeof setTimeout>;
   #dueAt = Infinity;
@@ -87,6 +88,13 @@ export class Synchronizer {
     this.#schedule(DELAY_MS[Accuracy.Unknown]);
   }
 
+  /** Entries have changed in a way that the server's token does not show. */
+  refetch(): void {
+    // A running sync would store its token again, so the next one drops it.
+    this.#wantsAll = true;
+    this.invalidate();
+  }
+
   predict(conversation: Conversation, changes: Changes): void {
     if (!this.#isAutomatic || this.list.ignores(conversation)) return;
     const accuracy = this.list.predict(conversation, changes);
@@ -117,6 +125,8 @@ export class Synchronizer {
     this.#queued = undefined;
     this.#cancelTimer();
     this.#isRunning = true;
+    if (this.#wantsAll) this.list.dropToken();
+    this.#wantsAll = false;
     this.list.beginSync();
     try {
       for (let [page, more] = [0, true]; more && page < PAGES_MAX; page++) {

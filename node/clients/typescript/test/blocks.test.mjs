@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { toContent } from "../dist/call_signals.js";
@@ -104,6 +105,39 @@ for (const [name, probe] of Object.entries(STOPPED_BY_CLIENT)) {
     }
   });
 }
+
+test("a block and its end correct the mentions of a room that has not changed", async (context) => {
+  const blocked = [];
+  const { client, server } = await logIn(context, blocked);
+  const room = { key: "k", room: "r", timestamp: 1, preview: { mid: 1 } };
+  const mentioned = { ...room, mentions: 1, unseenMentions: [{ mid: 1, readMid: 1 }] };
+  let fullSyncs = 0;
+  // Like a node, it returns an unchanged room only to a request without a token.
+  server.socket.on("sent", () => {
+    const frame = server.socket.sent.at(-1);
+    if (frame[0] !== (98 | 128)) return;
+    const { id, token } = JSON.parse(frame.subarray(1));
+    if (!token) fullSyncs++;
+    const conversations = token === "u" ? [] : [blocked.length > 0 ? room : mentioned];
+    setImmediate(() => server.socket.push([98], { id, token: "u", conversations }));
+  });
+  const afterChange = async () => {
+    const before = server.requests;
+    server.event({ kind: "changed", peer: "mallory" });
+    await server.settled();
+    while (server.requests === before) await once(server.socket, "sent");
+    await client.hasBlocked("mallory");
+    await client.syncConversations();
+    return [client.conversations[0].mentions, fullSyncs];
+  };
+  await client.syncConversations();
+  assert.deepEqual(await afterChange(), [1, 0]);
+  blocked.push("mallory");
+  assert.deepEqual(await afterChange(), [0, 1]);
+  assert.deepEqual(await afterChange(), [0, 1]);
+  blocked.pop();
+  assert.deepEqual(await afterChange(), [1, 2]);
+});
 
 test("a block on any device ends the call, and an earlier invitation does not ring", async (context) => {
   const blocked = [];
