@@ -104,7 +104,7 @@ test("a mention stays until it has been in view, and a link waits for the connec
   await say(alice, "done");
   await hasReceipt(alice, "done", "Sent");
   await alice.shows(".to-mention", "Mentions: 1");
-  await expect(alice.at(".at")).toHaveAttribute("aria-label", "Mentions: 2");
+  await expect(alice.at(".at")).toHaveAttribute("aria-label", "Mentions: 1");
   await press(alice, "Mentions: 1");
   await isShown(alice, "the older one");
   await expect(alice.at(".at")).toHaveCount(0);

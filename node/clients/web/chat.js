@@ -173,9 +173,18 @@ export class Chat {
     return this.conversations.reduce((sum, summary) => {
       const { conversation, contact, invited, muted, unread, markedUnread } = summary;
       const isRequest = contact === "incoming" || invited;
-      const count = isRequest ? 1 : Math.max(muted ? 0 : unread, summary.mentions, markedUnread ? 1 : 0);
+      const mentions = this.unseenMentions(summary).length;
+      const count = isRequest ? 1 : Math.max(muted ? 0 : unread, mentions, markedUnread ? 1 : 0);
       return sum + count + this.applicants.of(conversation.room).length;
     }, 0);
+  }
+
+  /**
+   * Omits the mentions that have been in view. The server lists them while an earlier one holds back the read position.
+   * @param {ConversationSummary} summary
+   */
+  unseenMentions({ conversation, unseenMentions = [] }) {
+    return unseenMentions.filter(({ readMid }) => !this.threads.get(keyOf(conversation))?.seen.mentions.has(readMid));
   }
 
   /** The server's list and the private contacts, with system messages first and the notes to self at the latest last. */

@@ -109,7 +109,7 @@ function conversationRow(chat, { conversation }) {
   const link = element("a", { href: hashOf(conversation) }, avatar, name, time, preview, marks);
   // A link cannot hold another. The keyboard reaches a mention through the thread's button.
   link.addEventListener("click", (event) => {
-    const [first] = chat.summary(conversation).unseenMentions ?? [];
+    const [first] = chat.unseenMentions(chat.summary(conversation));
     if (!first || !(event.target instanceof Element && event.target.matches(".at"))) return;
     event.preventDefault();
     select(conversation, first.mid);
@@ -117,7 +117,8 @@ function conversationRow(chat, { conversation }) {
 
   /** @param {ConversationSummary} summary */
   function update(summary) {
-    const { pinned, muted, markedUnread, timestamp, mentions } = summary;
+    const { pinned, muted, markedUnread, timestamp } = summary;
+    const mentions = chat.unseenMentions(summary).length;
     const isEncrypted = chat.keys.isEncrypted(summary);
     const [subject, typing, open] = [chat.subject(summary), chat.typingText(conversation), selected()];
     const unread = summary.unread + chat.applicants.of(conversation.room).length;

@@ -21,12 +21,11 @@ const placeOf = ({ conversation, mid }: Place) => `${keyOf(conversation)} ${mid}
 function toChoice(chat: Chat, message: HistoryMessage): Choice {
   const { conversation, mid, from, timestamp } = message;
   const summary = chat.summary(conversation);
-  const seen = chat.threads.get(keyOf(conversation))?.seen.mentions;
   return {
     key: placeOf(message),
     subject: chat.subject(summary),
     time: listTime(timestamp),
-    isNew: summary.unseenMentions?.some((each) => each.mid === mid && !seen?.has(each.readMid)),
+    isNew: chat.unseenMentions(summary).some((each) => each.mid === mid),
     text: [`${chat.author(from, message.backend)}: ${excerpt(message)}`],
     run: () => select(conversation, mid),
   };

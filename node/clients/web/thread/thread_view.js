@@ -249,8 +249,17 @@ export class ThreadView {
   }
 
   get #unseenMentions() {
-    const { unseenMentions = [] } = this.#chat.summary(this.#conversation);
-    return unseenMentions.filter(({ readMid }) => !this.#thread.seen.mentions.has(readMid));
+    return this.#chat.unseenMentions(this.#chat.summary(this.#conversation));
+  }
+
+  /** @param {(mid: number) => unknown} isSeen */
+  #seeMentions(isSeen) {
+    for (const { mid, readMid } of this.#unseenMentions) {
+      if (!isSeen(mid)) continue;
+      this.#thread.seen.mentions.add(readMid);
+      // The list and the title count them too.
+      this.#chat.changed();
+    }
   }
 
   /** @param {ConversationSummary} summary */
@@ -326,7 +335,7 @@ export class ThreadView {
     let clearsMark = false;
     if (isLooking && this.#moves === 0) {
       seen.mid = Math.max(seen.mid, this.#atEnd ? newest : this.#lastInView());
-      for (const each of unseenMentions) if (this.#isInView(each.mid)) seen.mentions.add(each.readMid);
+      this.#seeMentions((mid) => this.#isInView(mid));
       clearsMark = Boolean(markedUnread) && !this.#hasLooked;
       this.#hasLooked ||= chat.synced || clearsMark;
     }
@@ -533,7 +542,7 @@ export class ThreadView {
       this.#endJump();
       if (!(bubble instanceof HTMLElement)) {
         // Its mention could otherwise never be seen.
-        for (const each of this.#unseenMentions) if (each.mid === mid) this.#thread.seen.mentions.add(each.readMid);
+        this.#seeMentions((each) => each === mid);
         return toast(t`This message is no longer available.`);
       }
       bubble.scrollIntoView({ block: "center" });
