@@ -230,7 +230,7 @@ test.describe("between two browsers", () => {
     await phone.shows("dialog h2", "Export my data");
     await phone.review("export-without-keys");
     await pick(phone, "Export");
-    await phone.shows("#settings-state", /cannot read are missing: 5\. Private chats are missing/);
+    await phone.shows("#settings-state", /cannot read \(5\)\. Private chats are missing/);
     await phone.review("incomplete-export");
     await pick(phone, "Close");
     await press(phone, "Enter recovery key");

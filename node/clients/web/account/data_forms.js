@@ -47,8 +47,8 @@ export async function exportAccount(chat, name, show) {
   const { unreadable, incomplete } = JSON.parse(line);
   const sentences = [
     t`Exported ${records} records. The file is not encrypted.`,
-    unreadable && t`Encrypted messages that this browser cannot read are missing: ${unreadable}.`,
-    incomplete && t`Private chats that may lack messages: ${incomplete}.`,
+    unreadable && t`It lacks the encrypted messages that this browser cannot read (${unreadable}).`,
+    incomplete && t`Some private chats (${incomplete}) may lack messages.`,
     lacksKeys(chat) && t`Private chats are missing, because they need your recovery key.`,
   ];
   show(sentences.filter(Boolean).join(" "));

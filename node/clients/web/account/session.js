@@ -76,10 +76,14 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
     history?.erase();
   };
   writers.set(name, erase);
+  let isEvictable = false;
   const messenger = await Messenger.open({
     url: socketUrl,
     credentials,
-    encryption: deviceStore((isNew) => isNew && toast(EVICTABLE)),
+    encryption: deviceStore((isNew) => {
+      isEvictable = isNew;
+      chat.changed();
+    }),
     storage: area,
     keep: "drafts",
     history,
@@ -93,6 +97,12 @@ export async function connect(name, credentials, { prepare, stays, ...overrides 
     device: thisDevice(overrides.device?.id),
   });
   const chat = new Chat(messenger, area, history);
+  chat.watchers.add(() => {
+    // A device also stores a state before it has keys.
+    if (!isEvictable || chat.keys.status !== "ready") return;
+    isEvictable = false;
+    toast(EVICTABLE);
+  });
   chat.client.on("rewind", showRewind);
   chat.client.on("state", ({ state, error }) => {
     // A standby's refusal only causes a reconnect.

@@ -60,7 +60,7 @@ export default {
   "Choose one of the results.": "请从搜索结果中选择一项。",
   "Anyone can find and join it": "任何人都可以找到并加入",
   "Private chats are missing, because they need your recovery key.": "私密聊天需要恢复密钥，因此未导出。",
-  "Private chats that may lack messages: {0}.": "有 {0} 个私密聊天的消息可能不完整。",
+  "Some private chats ({0}) may lack messages.": "有 {0} 个私密聊天的消息可能不完整。",
   "Private contacts keep your messages, and so does anyone who has saved a copy. Private contacts learn that you are gone when they next write to you.":
     "私密联系人以及保存过副本的人仍会保留你的消息。私密联系人下次给你发消息时会得知你已离开。",
   Profile: "个人资料",
@@ -190,7 +190,7 @@ export default {
   "Encrypt this chat end to end": "端到端加密此聊天",
   Encrypted: "已加密",
   "Encrypted message": "加密消息",
-  "Encrypted messages that this browser cannot read are missing: {0}.": "缺少 {0} 条此浏览器无法读取的加密消息。",
+  "It lacks the encrypted messages that this browser cannot read ({0}).": "缺少 {0} 条此浏览器无法读取的加密消息。",
   "End-to-end encrypted": "端到端加密",
   "End-to-end encryption": "端到端加密",
   "Enter recovery key": "输入恢复密钥",
