@@ -2,7 +2,7 @@
 
 import { announce, button, byId, element, setText, toast } from "./shared/dom.js";
 import { attempt, describe } from "./shared/errors.js";
-import { t, translateDocument } from "./shared/i18n.js";
+import { t } from "./shared/i18n.js";
 import { alertWhileAway } from "./account/alerts.js";
 import { eraseOtherHistories } from "./account/history.js";
 import { messengerView } from "./messenger_view.js";
@@ -227,7 +227,6 @@ async function resume() {
 
 // Without a choice, the page follows the operating system.
 document.documentElement.dataset.theme = theme.get() ?? "";
-translateDocument();
 byId("not-started").remove();
 const problem = await signOns?.returnFromProvider().then(() => "", describe);
 const { name } = savedLogin() ?? {};

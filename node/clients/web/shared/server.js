@@ -1,7 +1,7 @@
 // The server that delivered this page: its addresses, its settings, its version of the page, and its rewinds.
 
 import { button, byId } from "./dom.js";
-import { t } from "./i18n.js";
+import { t, translateDocument } from "./i18n.js";
 import { currentLogin, dropProviderTokens, pendingSignOn, savedAbout } from "./storage.js";
 
 /** @typedef {{registration: boolean, invitationCode?: boolean, federation?: boolean, nonFriendMessages?: boolean, eraseOthersMessages: boolean, burnUnmarkedMessages?: boolean, selfDeletion?: boolean, privateContacts?: boolean, assignedReach?: boolean, virtualRooms?: boolean, nodes: {name: string, mark: number}[], page?: string, providers?: import("@timcluster/client").SignOnProvider[]}} About */
@@ -52,6 +52,8 @@ async function firstAbout() {
   }
 }
 
+// The page is visible while it waits for the server, and no module that imports this one runs until then.
+translateDocument();
 export const about = await firstAbout();
 
 /** Whether users may burn, revoke as a room's leader, and dissolve a room. */
