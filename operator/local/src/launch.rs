@@ -11,6 +11,8 @@ use crate::trust::TrustFiles;
 use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::fs::OpenOptions;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use tim_catalogue::Report;
@@ -118,6 +120,18 @@ impl Launcher {
         let text = self.configuration(cluster, node, ports, seeds)?;
         write_if_changed(&folder.config(), text.as_bytes(), Readers::Everyone)?;
         Ok(())
+    }
+
+    /// Appends the cause of a failed start to the node's log, because no process has. Returns the log's path.
+    pub(crate) fn log_failure(&self, node: &str, cause: &FileError) -> Result<PathBuf, LaunchError> {
+        let log = self.directory.node_log(node);
+        create_folder(&self.directory.logs())?;
+        put_aside(&log)?;
+        let file = OpenOptions::new().create(true).append(true).open(&log);
+        let remedy = "correct that path's type, permissions or free space";
+        file.and_then(|mut file| writeln!(file, "{} cannot start: {cause}; {remedy}", Timestamp::now()))
+            .map_err(FileError::at(&log))?;
+        Ok(log)
     }
 
     /// Renders the node's configuration.

@@ -313,7 +313,14 @@ impl Runner {
     fn note_launch_failure(&mut self, ordinal: u32, error: LaunchError) {
         let report = match error {
             LaunchError::Refused(report) => report,
-            LaunchError::File(error) => Report::new(&command_line::NODE_DOES_NOT_START, error.to_string()),
+            LaunchError::File(error) => {
+                let name = names::node(&self.cluster, ordinal);
+                let observed = match self.launcher.log_failure(&name, &error) {
+                    Ok(log) => format!("{name} cannot start: {error}; see {}", log.display()),
+                    Err(other) => format!("{name} cannot start: {error}; its log is unwritable: {other}"),
+                };
+                Report::new(&command_line::NODE_DOES_NOT_START, observed)
+            }
         };
         if let Some(node) = self.nodes.get_mut(&ordinal) {
             node.restarts.ended(Instant::now());

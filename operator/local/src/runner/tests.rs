@@ -147,6 +147,23 @@ fn crash_loop_is_reported_and_backs_off() {
 }
 
 #[test]
+fn unusable_volume_is_reported_with_a_log_that_has_the_cause() {
+    let mut bench = Bench::new("exit 3");
+    let directory = bench.runner.directory.clone();
+    let volume = directory.node("chat-0").volume();
+    std::fs::create_dir_all(volume.parent().unwrap()).unwrap();
+    std::fs::write(&volume, "").unwrap();
+    bench.tick_until(1, |runner, _| {
+        runner.node("chat-0").and_then(Managed::start_failure).is_some()
+    });
+    let failure = bench.runner.node("chat-0").unwrap().start_failure().unwrap();
+    let log = directory.node_log("chat-0");
+    assert!(failure.observed().ends_with(log.to_str().unwrap()), "{failure}");
+    let text = std::fs::read_to_string(&log).unwrap();
+    assert!(text.contains(volume.to_str().unwrap()), "{text}");
+}
+
+#[test]
 fn orphaned_nodes_are_adopted_and_watched() {
     let mut bench = Bench::new("exec sleep 60");
     bench.tick(2);
