@@ -97,7 +97,7 @@ test.describe("one node", () => {
     await pick(tab, "Acknowledge");
     await tab.shows("dialog [role=alert]", "the cluster has had no rewind");
     const bodies: unknown[] = [];
-    await tab.shows("#balance", /50% → 100%.*Days until full: 9.*plan-0123abcd moves.*slots 0–255/s);
+    await tab.shows("#balance", /50% → 100%.*under 1 MiB.*Days until full: 9.*plan-0123abcd moves.*slots 0–255/s);
     await tab.page.route(`${API}/rewind/acknowledge`, (route) => {
       bodies.push(route.request().postDataJSON());
       return route.fulfill({ status: 204 });

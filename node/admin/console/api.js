@@ -14,6 +14,7 @@ const REMEDIES = {
   "TIM-A105": "use Find on the page Accounts",
   "TIM-A120": "use Find on the page Rooms",
   "TIM-A121": "check the current state, which another person may have changed",
+  "TIM-A155": "show the resolved reports, and choose Change decision to overrule it",
 };
 const NAMES_A_ROUTE = /\/api\/v1|\b(GET|PUT|POST|PATCH|DELETE) \//;
 

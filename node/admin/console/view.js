@@ -198,7 +198,9 @@ function balanceCard(cluster, { state, message, databases = [], plan }) {
     const planned = database.plannedPercent === undefined ? "" : ` → ${database.plannedPercent}%`;
     const forecast =
       database.daysUntilFull === undefined ? "" : `. Days until full: ${integer(database.daysUntilFull)}`;
-    const note = `${size(database.bytes)}, target ${database.targetPercent}%${forecast}`;
+    // Unlike the slot map's size, this is an estimate without free space, and it ignores changes below 1 MiB.
+    const rows = database.bytes < 2 ** 20 ? "under 1 MiB" : `about ${size(database.bytes)}`;
+    const note = `Rows at the last sample: ${rows}, target ${database.targetPercent}%${forecast}`;
     return fact(database.name, `${database.percent}%${planned}`, note);
   });
   return [
