@@ -539,9 +539,9 @@ async fn by_default_a_disabled_user_is_out_within_five_minutes() {
     let finished = sign_on(&it.cluster, &provider, "alice", json!({})).await;
     let mut session = log_in(&it.cluster, 0, &finished).await.unwrap();
     provider.records().disabled.insert("alice".to_owned());
-    it.cluster.advance(Duration::from_secs(245)).await;
-    session.ack(Command::Logout).await;
+    it.cluster.advance(Duration::from_secs(240)).await;
     assert_eq!(provider.records().refreshes, 1);
+    session.ack(Command::Logout).await;
 }
 
 #[tim_macros::scenario]

@@ -25,6 +25,8 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 const REQUESTS_MAX: usize = 64;
 /// Verified back-channel logouts in progress per node.
 const LOGOUTS_MAX: usize = 1_024;
+/// The most by which a check precedes the end of `recheck_seconds`.
+const LEAD_SECONDS_MAX: u64 = 5;
 const DISCOVERY_TTL: Duration = Duration::from_secs(600);
 const DISCOVERY_BACKOFF: Duration = Duration::from_secs(2);
 
@@ -112,6 +114,14 @@ impl Provider {
 
     pub(super) fn interval_ms(&self) -> i64 {
         self.config.recheck_seconds.cast_signed() * 1_000
+    }
+
+    /// Returns how long after a confirmation the next check is due.
+    pub(super) fn due_after_ms(&self) -> i64 {
+        // A refused user's session must have ended when the interval has passed. Before that, the check waits
+        // for the watch's tick, the provider and two writes.
+        let lead_seconds = (self.config.recheck_seconds / 3).min(LEAD_SECONDS_MAX);
+        self.interval_ms() - lead_seconds.cast_signed() * 1_000
     }
 
     pub(super) fn identity(&self, subject: &str, domain: &str) -> Identity {

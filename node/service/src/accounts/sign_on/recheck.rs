@@ -58,7 +58,7 @@ pub(super) struct State {
 
 impl State {
     pub(super) fn turn(&self) -> Turn {
-        self.grant.turn(self.provider.interval_ms(), clock::wall_ms())
+        self.grant.turn(self.provider.due_after_ms(), clock::wall_ms())
     }
 
     /// Returns until when it works without a further confirmation.
@@ -220,7 +220,7 @@ impl SignOn {
         let account = &signed_on.account;
         let holder = random::number();
         let take = |grant: &mut Grant| match timing {
-            Timing::WhenDue => grant.take(holder, signed_on.provider.interval_ms(), clock::wall_ms()),
+            Timing::WhenDue => grant.take(holder, signed_on.provider.due_after_ms(), clock::wall_ms()),
             Timing::Early => grant.take_early(holder, clock::wall_ms()),
         };
         let mut grant = self.change_grant(account, key, &take).await?;

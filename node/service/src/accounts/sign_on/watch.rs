@@ -281,6 +281,6 @@ async fn check_session(sign_on: Arc<SignOn>, session: SessionId, mut signed_on: 
 fn next_ms(state: &State, retry_ms: i64) -> i64 {
     match state.turn() {
         Turn::At(due_ms) => due_ms,
-        Turn::Now | Turn::Taken => clock::wall_ms() + retry_ms.min(state.provider.interval_ms()),
+        Turn::Now | Turn::Taken => clock::wall_ms() + retry_ms.min(state.provider.due_after_ms()),
     }
 }
