@@ -1,0 +1,1 @@
+import{a,b,c,d}from"./chunk-2LKRMZQJ.js";import"./chunk-MQ5YEKDL.js";import"./chunk-XGL74ZCK.js";import"./chunk-TW5FRWCY.js";export{a as PICTURE,b as PICTURE_PIXELS_MAX,d as attachmentView,c as fileLabel};

@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-K5TJRN5W.js";import"./chunk-VGEHURWL.js";import"./chunk-CP63DT6V.js";import"./chunk-3S6PDT3H.js";export{a as PICTURE,b as PICTURE_PIXELS_MAX,d as attachmentView,c as fileLabel};

@@ -1,0 +1,1 @@
+import{a,b,c,d}from"./chunk-PZGWTV6T.js";import"./chunk-CN3ISQLO.js";import"./chunk-XGL74ZCK.js";import"./chunk-TW5FRWCY.js";export{b as acceptPrivately,a as invitePrivately,d as privateActions,c as privateIdentity};

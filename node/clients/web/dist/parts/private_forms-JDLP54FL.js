@@ -1,1 +1,0 @@
-import{a,b,c,d}from"./chunk-XCAUAXFB.js";import"./chunk-36D7J4E6.js";import"./chunk-CP63DT6V.js";import"./chunk-3S6PDT3H.js";export{b as acceptPrivately,a as invitePrivately,d as privateActions,c as privateIdentity};

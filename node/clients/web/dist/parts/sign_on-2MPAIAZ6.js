@@ -1,0 +1,1 @@
+import{a,b,c,d,e,f,g}from"./chunk-TQHCDKAO.js";import"./chunk-BI6QX3DF.js";import"./chunk-TW5FRWCY.js";export{c as continueAfterSignOn,g as isRefused,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};

@@ -1,1 +1,0 @@
-import{a,b,c,d,e,f,g}from"./chunk-2G5ODJK3.js";import"./chunk-3TBDP4MT.js";import"./chunk-3S6PDT3H.js";export{c as continueAfterSignOn,g as isRefused,a as leaveForProvider,d as link,e as reauthenticate,f as renewSilently,b as returnFromProvider};
