@@ -358,10 +358,12 @@ async fn deletion_of_a_writer_erases_its_messages_and_that_of_the_room_ends_watc
 async fn slow_mode_bounds_reactions_and_outlasts_an_erasure() {
     let class = Class::start(1, "[accounts.deletion]\nsettle_seconds = 1\n").await;
     let room = class.room.as_str();
-    class.declare(json!({"slowModeSeconds": 300})).await;
+    for name in ["kim", "lee"] {
+        let path = format!("/accounts/name:{name}");
+        class.it.must("PUT", &path, json!({"nickname": name})).await;
+    }
     class
-        .it
-        .must("PUT", "/accounts/name:kim", json!({"nickname": "kim"}))
+        .declare(json!({"slowModeSeconds": 300, "members": ["name:teacher", "name:lee"]}))
         .await;
     let (mut kim, _) = class.account(0, "kim").await;
     kim.says_in(room, "bye").await;
@@ -382,12 +384,22 @@ async fn slow_mode_bounds_reactions_and_outlasts_an_erasure() {
         pupil.send_struct(Command::Message, &react(text)).await;
         assert_eq!(pupil.message().await.od_type, REACTION);
     }
-    assert_code(
-        pupil.ack_of(Command::Message, &react("6")).await.error,
-        "TIM-P235",
-    );
-    pupil.send_struct(Command::Message, &react("")).await;
-    assert_eq!(pupil.message().await.od_type, REACTION);
+    // A watcher's removal is an ordinary reaction, and a member's always works.
+    for text in ["6", ""] {
+        assert_code(
+            pupil.ack_of(Command::Message, &react(text)).await.error,
+            "TIM-P235",
+        );
+    }
+    let (mut lee, _) = Raw::attempt(class.it.cluster.port(0), &backend::login("lee", 3_600)).await;
+    for text in ["a", "b", "c", "d", "e", ""] {
+        lee.send_struct(Command::Message, &react(text)).await;
+        lee.skip_to(|echo| {
+            echo.od_type == REACTION && echo.data_string.as_deref().unwrap_or_default() == text
+        })
+        .await;
+    }
+    assert_code(lee.ack_of(Command::Message, &react("f")).await.error, "TIM-P235");
 
     class.it.must("DELETE", "/accounts/name:kim", NULL).await;
     while class.page(&mut guest).await != ["question"] {
