@@ -3,6 +3,8 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use tim_client::messenger::Update;
 use tim_client::wire::extension::message::{ADDED_MENTIONS, MENTIONS};
@@ -11,12 +13,22 @@ use super::deliveries::Change;
 use super::{Link, retry};
 use crate::Result;
 
+/// How long after a reconnect a block that another device has made meanwhile can go unnoticed.
+const RECHECK_DELAY: Duration = Duration::from_secs(30);
+
 impl Link {
     /// Keeps the blocked accounts current. The conversation list cannot, because it omits hidden chats.
     pub(super) async fn follow_blocks(self: Arc<Self>) -> Result<()> {
+        // After a node's failure all its devices reconnect at once, so a known list is checked later.
+        if self.shared.has_loaded_blocks.load(Ordering::Relaxed) {
+            let _ = tokio::time::timeout(RECHECK_DELAY, self.blocks_changed.notified()).await;
+        }
         loop {
             match retry(|| self.blocked()).await {
-                Ok(blocked) => drop(self.shared.blocked.send_replace(blocked.into_iter().collect())),
+                Ok(blocked) => {
+                    self.shared.blocked.send_replace(blocked.into_iter().collect());
+                    self.shared.has_loaded_blocks.store(true, Ordering::Relaxed);
+                }
                 Err(error) => tracing::debug!(%error, "cannot load the blocked accounts"),
             }
             self.blocks_changed.notified().await;

@@ -25,6 +25,7 @@ pub(crate) struct Shared {
     pub(crate) calls: CallInbox,
     /// The accounts that this one has blocked, as of the latest connection.
     pub(crate) blocked: watch::Sender<HashSet<String>>,
+    pub(crate) has_loaded_blocks: AtomicBool,
     pub(crate) list_changed: watch::Sender<()>,
     /// Empty until the app opts in to `watch`.
     pub(crate) shown: watch::Sender<Option<Shown>>,
@@ -45,6 +46,7 @@ impl Shared {
             details: broadcast::Sender::new(EVENTS_MAX),
             calls: CallInbox::default(),
             blocked: watch::Sender::default(),
+            has_loaded_blocks: AtomicBool::default(),
             shown: watch::Sender::default(),
             list_stale: Notify::new(),
             work: Arc::default(),
